@@ -3,8 +3,8 @@
  * landing queue and the reputation are the real ones, in virtual time. Both strategies get the same tasks and the same luck.
  */
 import type { work } from '../src/core/contracts/index.ts';
-import { historyOf } from '../src/features/run/reputation/history.ts';
-import { reputations, standingOf } from '../src/features/run/reputation/score.ts';
+import { extractRunHistory } from '../src/features/run/reputation/history.ts';
+import { reputations, toStanding } from '../src/features/run/reputation/score.ts';
 import { type ScriptedAgent, ScriptedPool, tasks, USD } from '../test/features/run/routing/scripted-pool.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
@@ -58,8 +58,8 @@ function play(
 
 function afterOneRun(seed: string, one: Case): ScriptedAgent[] {
   const earlier = play(`${seed}/earlier`, { ...one, count: 60, agents: one.earlier ?? one.agents }, 'adaptive');
-  const known = reputations(historyOf(earlier.view).attempts, new Map(), earlier.now);
-  return one.agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: standingOf(known.get(agent.name)!) } : agent));
+  const known = reputations(extractRunHistory(earlier.view).attempts, new Map(), earlier.now);
+  return one.agents.map((agent) => (known.has(agent.name) ? { ...agent, standing: toStanding(known.get(agent.name)!) } : agent));
 }
 
 function results(one: Case, strategy: work.RoutingStrategy): Result[] {

@@ -7,9 +7,9 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { utf8 } from '../src/core/kernel/index.ts';
-import { findProblem } from '../src/core/protocol/depth.ts';
+import { findJsonLimitProblem } from '../src/core/protocol/depth.ts';
 import { plain, readFindings, readTests } from '../src/features/run/io/checks/parse/index.ts';
-import { connectWarden } from '../src/runtime/embedded/index.ts';
+import { connectSupervisor } from '../src/runtime/embedded/index.ts';
 import { compileGlob } from '../src/core/structures/glob.ts';
 import { hostileStorm } from '../test/fixtures/hostile-frames.ts';
 import { world } from '../test/runtime/warden/world.ts';
@@ -45,7 +45,7 @@ function inputRows(): Measurement[] {
   };
   const parse = (text: string): unknown => [readTests(plain(text)), readFindings(plain(text))];
   return [
-    { name: 'Scan of 1 MB of pathological JSON', unit: 'ms', samples: timed(documents, findProblem) },
+    { name: 'Scan of 1 MB of pathological JSON', unit: 'ms', samples: timed(documents, findJsonLimitProblem) },
     { name: 'Pathological glob against a path of 4 kB', unit: 'ms', samples: timed(patterns, match) },
     { name: 'Parsing 2 MB of pathological check output', unit: 'ms', samples: timed(outputs, parse) },
   ];
@@ -71,7 +71,7 @@ function frameRows(): Measurement[] {
 async function wardenRows(): Promise<Measurement[]> {
   const place = world('limits');
   const { record, sockets } = place;
-  const warden = await connectWarden({ run: '1', record, sockets, graceMs: 200, onRestart: () => {} });
+  const warden = await connectSupervisor({ run: '1', record, sockets, graceMs: 200, onRestart: () => {} });
   try {
     const before = process.memoryUsage.rss();
     const flood = { ...place.options, timeoutMs: 120_000, keepBytes: 1_000_000, outputBytesMax: 800_000_000 };

@@ -11,7 +11,7 @@ import {
   openScope,
   openWriter,
   type Scope,
-  takeDelta,
+  applyDelta,
   wholeDelta,
 } from '../src/features/memory/core/index.ts';
 import type { Crypto } from '../src/core/protocol/index.ts';
@@ -38,7 +38,7 @@ function scopeOf(crypto: Crypto, sealed: boolean, hasKey: boolean): Scope {
   const clock = new HybridClock(5000);
   const keys = new GroupKeys(crypto);
   keys.latest = 1;
-  if (hasKey) keys.learn(1, new Uint8Array(32).fill(7));
+  if (hasKey) keys.addKey(1, new Uint8Array(32).fill(7));
   const names = ['type', 'subject', 'relation', 'object', 'text', 'confidence', 'createdAt', 'tags'];
   const terms = { name: 'collective/bench', sealed, fields: names.map((name) => ({ name, kind: 'lww' as const })) };
   const opened = openScope(terms, { crypto, clock, salt: [0x5eed, 0xf00d], keys });
@@ -69,7 +69,7 @@ function measure(crypto: Crypto, sealed: boolean, reads: boolean): Figures {
   const delta = wholeDelta(from);
   collect();
   const apply = cpu(() => {
-    if (takeDelta(to, delta, NOW * 1.5).added !== RECORDS) throw new Error('not everything was taken');
+    if (applyDelta(to, delta, NOW * 1.5).added !== RECORDS) throw new Error('not everything was taken');
   });
   const read = cpu(() => {
     for (const dot of dots) if ((to.read(dot) === null) === reads) throw new Error('the wrong ones can read it');

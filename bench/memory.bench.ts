@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import type { memory } from '../src/core/contracts/index.ts';
 import { type Random, seededRandom } from '../src/core/kernel/index.ts';
 import {
-  answer,
+  answerRequest,
   compareHeads,
   frontier,
   headCells,
@@ -19,7 +19,7 @@ import {
   type Scope,
   type ScopeWriter,
   SyncSession,
-  takeDelta,
+  applyDelta,
   wholeDelta,
 } from '../src/features/memory/core/index.ts';
 import type { Crypto, KeyPair } from '../src/core/protocol/index.ts';
@@ -134,12 +134,12 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
   for (let round = 0; round < 3; round++) {
     b = replica(crypto, 2);
     const before = resident();
-    const spent = cpu(() => void takeDelta(b.scope, stored, NOW * 1.5));
+    const spent = cpu(() => void applyDelta(b.scope, stored, NOW * 1.5));
     if (round === 0) residents.push((resident() - before) / RECORDS); // later the one before is still being collected
     loads.push(spent / RECORDS);
   }
   const local = (to: Replica, record: number): LocalDot =>
-    to === a ? ids[record]! : to.scope.localOf(a.scope.dotOf(ids[record]!))!;
+    to === a ? ids[record]! : to.scope.toLocalDot(a.scope.toGlobalDot(ids[record]!))!;
   const edit = (to: Replica, edits: readonly Pending[], at: number): number =>
     cpu(() => {
       for (const [i, each] of edits.entries()) {
@@ -165,8 +165,8 @@ export default async function memoryBench(): Promise<readonly Measurement[]> {
         [b, a],
       ] as const) {
         const wants = frontier(to.scope);
-        const { delta } = must(answer(from.scope, wants));
-        takeDelta(to.scope, delta, NOW * 1.5);
+        const { delta } = must(answerRequest(from.scope, wants));
+        applyDelta(to.scope, delta, NOW * 1.5);
         sent.push({ asked: wants.length, delta });
       }
     });
@@ -228,7 +228,7 @@ function sessionBytes(a: Scope, b: Scope): number {
     let [to, way] = [1, [...sides[0].sync(SCOPE, NOW * 1.5)]];
     for (; way.length > 0; to = 1 - to) {
       for (const each of way) bytes += each.length + 1;
-      way = way.flatMap((each) => [...sides[to]!.hear(each, NOW * 1.5).send]);
+      way = way.flatMap((each) => [...sides[to]!.receive(each, NOW * 1.5).send]);
     }
   }
   return bytes;

@@ -25,7 +25,7 @@ export const examinePlan: typeof Doctor.examinePlan = requiredOnUse('./operation
 export const missing: typeof Doctor.missing = requiredOnUse('./operations/repo/doctor', 'missing');
 export const workFor: typeof RemoteWorker.workFor = async (...args) =>
   (await import('./features/run/remote/worker.ts')).workFor(...args);
-export const decideEdition: typeof FlowInspection.decideEdition = async (...args) =>
+export const decideVersion: typeof FlowInspection.decideEdition = async (...args) =>
   (await import('./features/flow/inspect.ts')).decideEdition(...args);
 export const readFlows: typeof FlowInspection.readFlows = requiredOnUse('./features/flow/inspect', 'readFlows');
 export const rehearse: typeof Rehearse.rehearse = requiredOnUse('./features/run/rehearse', 'rehearse');

@@ -35,9 +35,9 @@ export {
 } from './core/governance/index.ts';
 export {
   /** @deprecated Internal to the CLI. */
-  type KeptRecords,
+  type SurfaceRecords as KeptRecords,
   /** @deprecated Internal to the CLI. */
-  openKeptRecords,
+  openSurfaceRecords as openKeptRecords,
 } from './platform/kept-records.ts';
 export type {
   /** @deprecated Use `HostOptions`. */
@@ -53,17 +53,17 @@ export {
 } from './features/flow/open.ts';
 export {
   /** @deprecated Internal to the CLI. */
-  agentsIn,
+  importAgents as agentsIn,
 } from './features/flow/replay.ts';
 export type {
   /** @deprecated Internal to the CLI. */
-  EditionDecided,
+  CanaryDecisionEffect as EditionDecided,
   /** @deprecated Internal to the CLI. */
-  FlowReading,
+  FlowSnapshot as FlowReading,
 } from './features/flow/inspect.ts';
 export type {
   /** @deprecated Use `FlowOutput`. */
-  SaidOutside,
+  NumberedOutput as SaidOutside,
 } from './features/flow/core/index.ts';
 export {
   /** @deprecated Internal to the CLI. */
@@ -79,7 +79,7 @@ export {
 } from './platform/halt/leases.ts';
 export {
   /** @deprecated Internal to the CLI. */
-  swarmOf,
+  estimateParallelism as swarmOf,
 } from './features/run/swarm.ts';
 export type {
   /** @deprecated Internal to the CLI. */
@@ -97,7 +97,7 @@ export {
   /** @deprecated Internal to the CLI. */
   COVERAGE_MIN,
   /** @deprecated Internal to the CLI. */
-  decidedCase,
+  findDecidedCase as decidedCase,
   /** @deprecated Internal to the CLI. */
   explainCases,
   /** @deprecated Internal to the CLI. */
@@ -105,7 +105,7 @@ export {
   /** @deprecated Internal to the CLI. */
   policyState,
   /** @deprecated Internal to the CLI. */
-  reviewersInForce,
+  activeReviewers as reviewersInForce,
   /** @deprecated Internal to the CLI. */
   type PolicyState,
   /** @deprecated Internal to the CLI. */
@@ -145,13 +145,13 @@ export type {
 } from './features/simulate/seeds.ts';
 export {
   /** @deprecated Internal to the CLI. */
-  meshPlace,
+  findProjectRoot as meshPlace,
 } from './platform/home-location.ts';
 export type {
   /** @deprecated Internal to the CLI. */
-  DeskAnswer,
+  MeshCommandReply as DeskAnswer,
   /** @deprecated Internal to the CLI. */
-  DeskRequest,
+  MeshCommandRequest as DeskRequest,
   /** @deprecated Internal to the CLI. */
   MeshLive,
   /** @deprecated Internal to the CLI. */
@@ -177,7 +177,7 @@ export {
 } from './features/mesh/picture.ts';
 export {
   /** @deprecated Internal to the CLI. */
-  identityOf,
+  readProcessIdentity as identityOf,
   /** @deprecated Internal to the CLI. */
   isAlive,
   /** @deprecated Internal to the CLI. */
@@ -187,7 +187,7 @@ export {
   /** @deprecated Internal to the CLI. */
   dropScope,
   /** @deprecated Internal to the CLI. */
-  isOfAnother,
+  isOtherAgentsScope as isOfAnother,
   /** @deprecated Internal to the CLI. */
   memoryIdentity,
   /** @deprecated Internal to the CLI. */
@@ -245,7 +245,7 @@ export {
   /** @deprecated Internal to the CLI. */
   workFor,
   /** @deprecated Internal to the CLI. */
-  decideEdition,
+  decideVersion as decideEdition,
   /** @deprecated Internal to the CLI. */
   readFlows,
   /** @deprecated Internal to the CLI. */
@@ -277,11 +277,11 @@ export {
 } from './deprecated-lazy.ts';
 export type {
   /** @deprecated Use `Actor`. */
-  Room,
+  Actor as Room,
   /** @deprecated Use `ActorInput`. */
-  RoomInput,
+  ActorInput as RoomInput,
   /** @deprecated Use `ColdActor`. */
-  ColdRoom,
+  ColdActor as ColdRoom,
   /** @deprecated Use `ColdActorInput`. */
-  ColdRoomInput,
+  ColdActorInput as ColdRoomInput,
 } from './core/ports/index.ts';

@@ -62,10 +62,10 @@ export type {
   /** What `release` returns for an agent, to be passed to `adopt` on its next host. */
   Left,
 } from './platform/residence.ts';
-export type { Room, RoomInput, Context, Effects, Draft } from './core/ports/index.ts';
+export type { Actor, ActorInput, Context, Effects, Draft } from './core/ports/index.ts';
 export type { Envelope } from './core/protocol/index.ts';
 export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './core/ports/index.ts';
-export type { ColdRoom, ColdRoomInput, ColdEffects, RecordsInput, RecordQuery } from './core/ports/index.ts';
+export type { ColdActor, ColdActorInput, ColdEffects, RecordsInput, RecordQuery } from './core/ports/index.ts';
 export type { Retention } from './runtime/embedded/store/retention.ts';
 
 // # Policy

@@ -8,7 +8,7 @@ import * as functions from '../src/features/run/pure-functions.ts';
 import { screenChange } from '../src/features/run/verification/screen-change.ts';
 import { direct } from '../src/runtime/embedded/exec.ts';
 import { gitOk } from '../src/features/run/adapters/repository/git.ts';
-import { diffOf } from '../src/features/run/adapters/repository/take.ts';
+import { diffTrees } from '../src/features/run/adapters/repository/take.ts';
 
 const [repository = '.', count = '500', skip = '0'] = process.argv.slice(2);
 const KEYWORDS = /\b(?:fetch|curl|wget|requests|socket|https?)\b/;
@@ -23,7 +23,7 @@ const log = await gitOk(io, ['log', ...range, '--format=%x00%H %P %B'], inside);
 const totals: Record<string, number> = {};
 for (const entry of log.split('\0').slice(1)) {
   const [commit = '', base = '', ...words] = entry.split(' ');
-  const { files, diff } = await diffOf(io, inside, base, commit);
+  const { files, diff } = await diffTrees(io, inside, base, commit);
   const patch = diff ?? Buffer.alloc(0);
   // Without checks, only a suppression for a whole file counts.
   const spec = { title: '', text: words.join(' '), claims: [], checks: [] };

@@ -10,7 +10,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { MessageFilter, OpenFleetOptions } from '../../src/features/fleet/index.ts';
 import type { PartitionReader } from '../../src/features/fleet/inspect/source.ts';
-import { Batch } from '../../src/features/fleet/search/batch.ts';
+import { IndexBatch } from '../../src/features/fleet/search/batch.ts';
 import type { Entry, Secret } from '../../src/features/fleet/search/entry.ts';
 import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
 import { Deployments, requireFleet, searchMessages } from '../../src/operations/index.ts';
@@ -65,7 +65,7 @@ async function measureLatency({ open }: Setting, deployments: Deployments): Prom
   const start = Date.now() + 600_000; // after the real commits
   const prepare = async (name: string, size: number) => {
     await (await define(name).open(open)).close();
-    const deployment = await deployments.of(name);
+    const deployment = await deployments.forFleet(name);
     await searchMessages(deployment, name, {}, { limit: 1 });
     await fill((await requireFleet(deployment, name)).source.partitions[0]!, size, start);
     return async (filter: (typeof FILTERS)[string], round: number): Promise<number> => {
@@ -99,7 +99,7 @@ async function measureLatency({ open }: Setting, deployments: Deployments): Prom
 async function fill(partition: PartitionReader, size: number, start: number): Promise<void> {
   const tables = partition.openSearch();
   for (let from = 0; from < size; from += PER_BATCH) {
-    const [{ revision, at, state }, batch] = [await tables.head(), new Batch([], 0)];
+    const [{ revision, at, state }, batch] = [await tables.head(), new IndexBatch([], 0)];
     for (let n = from; n < from + PER_BATCH; n++) {
       const [item, user] = [`ship/${messageId(n)}`, `user${n % (size / PER_USER)}@example.com`];
       const labels = { key: `cart-${n}`, user, attributes: { plan: n % 3 === 0 ? 'pro' : 'free' } };
@@ -125,7 +125,7 @@ async function fill(partition: PartitionReader, size: number, start: number): Pr
 
 async function measureCost({ open, whileLocked }: Setting, deployments: Deployments): Promise<Measurement[]> {
   const app = await define('busy').open(open);
-  const deployment = await deployments.of('busy');
+  const deployment = await deployments.forFleet('busy');
   const search = (): Promise<unknown> => searchMessages(deployment, 'busy', {}, { limit: 1 });
   await search();
   const load = { sent: 0, isOver: false };

@@ -1,10 +1,10 @@
 /** The messages that a policy holds for approval: finding them, and deciding them. */
-import { type Decided, findApproval, openDecider } from '../features/flow/approval-store.ts';
+import { type DeliveredDecision, findApproval, openDecider } from '../features/flow/approval-store.ts';
 import { failure, ProblemError, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { StoredApprovals, Signer } from './types.ts';
 
-export interface DecidedApproval extends Decided {
+export interface DecidedApproval extends DeliveredDecision {
   readonly id: string;
   readonly fleet: string;
   readonly type: string;

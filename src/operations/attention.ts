@@ -2,9 +2,9 @@
  * Builds the list of problems that need an operator's attention, for `skein status` and the inbox: halts, pending approvals, dead
  * letters, exhausted budgets, and unhealthy hosts, nodes and partitions.
  */
-import type { FlowReading } from '../features/flow/index.ts';
+import type { FlowSnapshot } from '../features/flow/index.ts';
 import type { HaltRow, HostHealth, StoredHost } from '../platform/index.ts';
-import { endOf, haltWords } from './halt-text.ts';
+import { liftCommand, formatHalt } from './halt-text.ts';
 
 export interface Attention {
   readonly kind:
@@ -36,14 +36,14 @@ export interface Health {
 
 export type HostState = 'running' | 'stopped' | 'interrupted' | 'failed' | 'unresponsive';
 
-export function stateOfHost({ pid, wasKilled }: StoredHost, health: HostHealth | null): HostState {
+export function hostState({ pid, wasKilled }: StoredHost, health: HostHealth | null): HostState {
   if (pid === null) return wasKilled ? 'interrupted' : 'stopped';
   return health === null ? 'unresponsive' : health.failure === null ? 'running' : 'failed';
 }
 
 /** The problem with a host's state, if any. Alerts are reported separately. */
-export function attentionOfHost(host: StoredHost, health: HostHealth | null): Attention[] {
-  const [kind, subject] = [stateOfHost(host, health), host.label];
+export function hostAttention(host: StoredHost, health: HostHealth | null): Attention[] {
+  const [kind, subject] = [hostState(host, health), host.label];
   if (kind === 'failed') return [{ kind, subject, what: health!.failure!, next: 'remove the cause, then restart its program' }];
   if (kind === 'unresponsive')
     return [{ kind, subject, what: `process ${host.pid} does not answer`, next: 'restart its program if this lasts' }];
@@ -60,43 +60,43 @@ export interface NodeHealth {
 }
 
 /** Parses a node's answer to the command `health`. */
-export function healthOfNode(answer: { readonly ok: boolean; readonly [field: string]: unknown }): NodeHealth {
+export function parseNodeHealth(answer: { readonly ok: boolean; readonly [field: string]: unknown }): NodeHealth {
   return answer.ok
     ? { answered: true, problems: answer['reasons'] as string[], localHalts: answer['halts'] as HaltRow[] }
     : { answered: false, problems: [String(answer['detail'])], localHalts: [] };
 }
 
-export function attentionOfNode(node: NodeHealth & { readonly name: string; readonly state: string }): Attention[] {
+export function nodeAttention(node: NodeHealth & { readonly name: string; readonly state: string }): Attention[] {
   const { name, state, answered, problems, localHalts } = node;
-  const one = (kind: Attention['kind'], what: string, next = ''): Attention => ({ kind, subject: `node ${name}`, what, next });
-  if (!answered) return [one('unresponsive', `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`)];
+  const item = (kind: Attention['kind'], what: string, next = ''): Attention => ({ kind, subject: `node ${name}`, what, next });
+  if (!answered) return [item('unresponsive', `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`)];
   return [
     // Halts and budgets have their own entries.
-    ...problems.filter((problem) => !/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)).map((problem) => one('node', problem)),
+    ...problems.filter((problem) => !/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)).map((problem) => item('node', problem)),
     ...localHalts.map((halt) =>
-      one('node', `only there, ${haltWords(halt)}`, endOf(halt) && `${endOf(halt)} --local, in the home of that node`),
+      item('node', `only there, ${formatHalt(halt)}`, liftCommand(halt) && `${liftCommand(halt)} --local, in the home of that node`),
     ),
   ];
 }
 
-export function attentionOfPartitions(fleet: string, liveNodes: number, unheld: readonly string[]): Attention[] {
+export function partitionAttention(fleet: string, liveNodes: number, unowned: readonly string[]): Attention[] {
   if (liveNodes === 0) return [{ kind: 'partition', subject: fleet, what: 'no node is running', next: 'skein up' }];
-  return unheld.length === 0 ? [] : [{ kind: 'partition', subject: fleet, what: `no node holds ${unheld.join(', ')}`, next: '' }];
+  return unowned.length === 0 ? [] : [{ kind: 'partition', subject: fleet, what: `no node holds ${unowned.join(', ')}`, next: '' }];
 }
 
-export function attentionOfHalt(halt: HaltRow): Attention {
-  return { kind: 'halt', subject: halt.id, what: haltWords(halt), next: endOf(halt) };
+export function haltAttention(halt: HaltRow): Attention {
+  return { kind: 'halt', subject: halt.id, what: formatHalt(halt), next: liftCommand(halt) };
 }
 
-export function attentionOfLetters(subject: string, count: number, next: string): Attention[] {
-  return count === 0 ? [] : [{ kind: 'dead-letters', subject, what: counted(count, 'dead letter'), next }];
+export function deadLetterAttention(subject: string, count: number, next: string): Attention[] {
+  return count === 0 ? [] : [{ kind: 'dead-letters', subject, what: pluralize(count, 'dead letter'), next }];
 }
 
-export function attentionOfFlow({ name, status }: FlowReading): readonly Attention[] {
+export function flowAttention({ name, status }: FlowSnapshot): readonly Attention[] {
   const subject = `host/flow/${name}`;
   const approvals = status.agents.flatMap(({ name: agent, awaitingApproval: count }): Attention[] =>
     count > 0
-      ? [{ kind: 'approval', subject, what: `${counted(count, 'message')} of ${agent} awaiting approval`, next: 'skein review' }]
+      ? [{ kind: 'approval', subject, what: `${pluralize(count, 'message')} of ${agent} awaiting approval`, next: 'skein review' }]
       : [],
   );
   const budgets = [{ name: 'every agent', budget: status.budget }, ...status.agents].flatMap(
@@ -110,13 +110,13 @@ export function attentionOfFlow({ name, status }: FlowReading): readonly Attenti
   const stalls = status.agents.flatMap(({ name: agent, breaker, waiting, awaitingBudget = 0, budget }): Attention[] => {
     const found: Attention[] = [];
     if (breaker !== undefined && waiting > 0) {
-      const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${counted(waiting, 'message')} waiting: ${breaker.error}`;
+      const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${pluralize(waiting, 'message')} waiting: ${breaker.error}`;
       found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
     }
     // Steps that only wait for running steps to release their reservations need no attention.
     const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
     if (awaitingBudget > 0 && isStuck) {
-      const what = `${counted(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
+      const what = `${pluralize(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;
       found.push({ kind: 'budget', subject, what, next: 'raise the budget and restart the fleet' });
     }
     return found;
@@ -124,6 +124,6 @@ export function attentionOfFlow({ name, status }: FlowReading): readonly Attenti
   return [...approvals, ...budgets, ...stalls];
 }
 
-function counted(count: number, noun: string): string {
+function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -3,7 +3,7 @@
  * many.
  */
 import type { DeadLetter } from '../core/contracts/host.ts';
-import { type Json, messageOf } from '../core/kernel/index.ts';
+import { type Json, errorMessage } from '../core/kernel/index.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
@@ -83,7 +83,7 @@ export function findLetter({ place, main, hosts }: LetterStores, suffix: string)
 
 /** The steps that a retry would keep and repeat. Null for a letter that never reached a handler of a fleet or flow. */
 export async function planRetry({ store, letter }: FoundLetter, from?: string): Promise<RetryPlan | null> {
-  const { retryPlanOf } = await import('../features/fleet/inspect/retry-plan.ts');
+  const { planRetry: retryPlanOf } = await import('../features/fleet/inspect/retry-plan.ts');
   const plan = await retryPlanOf(() => store.source(), store.host, letter, from);
   if (typeof plan === 'string') throw failure('usage', plan, `skein dlq show ${letter.key} --run ${store.host}`);
   return plan;
@@ -107,7 +107,7 @@ export async function settleLetters(
       else if (outcome === null || outcome.problem.what.includes(`${key} does not exist`)) result.gone.push({ host, key });
       else result.failed.push({ host, key, error: outcome.problem.what });
     } catch (error) {
-      result.failed.push({ host, key, error: messageOf(error) });
+      result.failed.push({ host, key, error: errorMessage(error) });
     }
   return result;
 }

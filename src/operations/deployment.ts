@@ -6,7 +6,7 @@
  */
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type { ClusterClient, FleetOverview, FleetSource, StoredOutline } from '../features/fleet/index.ts';
-import type { EditionDecided, FlowReading } from '../features/flow/index.ts';
+import type { CanaryDecisionEffect, FlowSnapshot } from '../features/flow/index.ts';
 import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
 import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
 import type { Health } from './attention.ts';
@@ -97,7 +97,7 @@ export interface HaltControl {
 
 export interface Flows {
   /** The fleets and flows. A clustered fleet has no single process, and lists its `nodes` instead. */
-  readonly flows: readonly (FlowReading & { readonly nodes?: readonly string[] })[];
+  readonly flows: readonly (FlowSnapshot & { readonly nodes?: readonly string[] })[];
   readonly unreadable: readonly string[];
   /** Promotes or rolls back the canary version (`edition`) of an agent. */
   decide(
@@ -105,7 +105,7 @@ export interface Flows {
     canary: { agent: string; edition: string },
     to: 'promoted' | 'rolled-back',
     by: string,
-  ): Promise<Outcome<EditionDecided>>;
+  ): Promise<Outcome<CanaryDecisionEffect>>;
 }
 
 export interface FlowLogs {

@@ -79,7 +79,7 @@ export class Deployments {
   async cluster(fleet?: string): Promise<PostgresDeployment | null> {
     const known = fleet === undefined ? undefined : this.#resources.find<PostgresDeployment>(`cluster ${fleet}`);
     if (known !== undefined) return known;
-    const address = await this.#addressOf(fleet);
+    const address = await this.#clusterAddress(fleet);
     if (address === null) return null;
     return this.#resources.get(`cluster ${address.fleet}`, async () => {
       const deployment = await openPostgres(this.location, address);
@@ -92,7 +92,7 @@ export class Deployments {
    * The deployment that has this fleet. A cluster takes precedence over a local store of the same name, which it may have
    * imported.
    */
-  async of(fleet?: string): Promise<Deployment> {
+  async forFleet(fleet?: string): Promise<Deployment> {
     return (await this.cluster(fleet)) ?? this.directory();
   }
 
@@ -101,7 +101,7 @@ export class Deployments {
     const failed = (error: unknown): never[] => (onError('the cluster', error), []);
     const fleets = await this.clusterFleets().catch(failed);
     await Promise.all([
-      ...fleets.map((name) => this.of(name).then(visit).catch(failed)),
+      ...fleets.map((name) => this.forFleet(name).then(visit).catch(failed)),
       visit(this.directory(fleets)).catch((error: unknown) => onError(this.#home, error)),
     ]);
   }
@@ -115,11 +115,11 @@ export class Deployments {
     if (!/^[a-z0-9-]{1,100}$/.test(name)) throw missing();
     const here = await this.#lookUp(name);
     if (here !== null) return here;
-    const [address, fleets] = await Promise.all([this.#addressOf(name), import('../features/fleet/index.ts')]);
+    const [address, fleets] = await Promise.all([this.#clusterAddress(name), import('../features/fleet/index.ts')]);
     if (address !== null)
       return (await this.#resources.get(`nodes ${name}`, () => fleets.connectToNodes(address, 0, RECONNECT_MS))).connection;
     if (!existsSync(fleets.partitionDirectory(this.#home, name, 0))) throw missing();
-    return this.#inHome(name, RESTART_MS);
+    return this.#connectLocally(name, RESTART_MS);
   }
 
   close(): Promise<void> {
@@ -130,7 +130,7 @@ export class Deployments {
   #lookUp(name: string): Promise<FleetConnection | null> {
     const lookup =
       this.#lookups.get(name) ??
-      this.#inHome(name, 0)
+      this.#connectLocally(name, 0)
         .catch(() => null)
         .finally(() => this.#lookups.delete(name));
     this.#lookups.set(name, lookup);
@@ -141,14 +141,14 @@ export class Deployments {
    * Connects to a local fleet. The connection is reused while the fleet is unchanged, so that its concurrency limit covers all
    * requests.
    */
-  async #inHome(name: string, waitMs: number): Promise<FleetConnection> {
+  async #connectLocally(name: string, waitMs: number): Promise<FleetConnection> {
     const { connectInHome } = await import('../features/fleet/connection.ts');
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
     if (JSON.stringify(this.#running.get(name)?.fleet) !== JSON.stringify(found.fleet)) this.#running.set(name, found);
     return this.#running.get(name)!;
   }
 
-  async #addressOf(wanted: string | undefined): Promise<ConnectClusterOptions | null> {
+  async #clusterAddress(wanted: string | undefined): Promise<ConnectClusterOptions | null> {
     const fleet = (await this.clusterFleets()).find((name) => wanted === undefined || name === wanted);
     return fleet === undefined ? null : findCluster(this.location, fleet);
   }

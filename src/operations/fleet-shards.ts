@@ -2,7 +2,7 @@
  * Reads the status of the shards (agents that bid for requests) in the fleets of a state directory and its cluster. It reads from
  * storage, so no fleet has to be running.
  */
-import { messageOf } from '../core/kernel/index.ts';
+import { errorMessage } from '../core/kernel/index.ts';
 import { haltedState } from '../core/protocol/halt-levels.ts';
 import { withAncestors } from '../core/protocol/halt-order.ts';
 import type { Deployment } from './deployment.ts';
@@ -43,9 +43,9 @@ export async function readFleetShards(
         if (isCluster) unreadable.push(...problems.map((detail) => ({ path: 'the cluster', detail })));
         for (const { name } of flows)
           if (name === (only ?? name) && isCluster === clustered.includes(name))
-            fleetShards.push(...(await shardsOf(deployment, name)));
+            fleetShards.push(...(await readShardsInFleet(deployment, name)));
       },
-      (path, error) => unreadable.push({ path, detail: messageOf(error) }),
+      (path, error) => unreadable.push({ path, detail: errorMessage(error) }),
     );
   } finally {
     await deployments.close();
@@ -53,7 +53,7 @@ export async function readFleetShards(
   return { fleetShards: fleetShards.toSorted((a, b) => (`${a.fleet} ${a.name}` < `${b.fleet} ${b.name}` ? -1 : 1)), unreadable };
 }
 
-async function shardsOf(deployment: Deployment, fleet: string): Promise<FleetShardReading[]> {
+async function readShardsInFleet(deployment: Deployment, fleet: string): Promise<FleetShardReading[]> {
   const stored = await deployment.fleet(fleet);
   if (stored === null || stored.outline.agents.every(({ shard }) => shard === undefined)) return [];
   const [overview, halts] = await Promise.all([stored.overview(), deployment.halts.active()]);

@@ -107,7 +107,7 @@ export class FleetTaskReader {
  * Builds the message by which a person replies to or approves a task, under the fleet's budget, policy and halts. For a task with
  * a ticket, it goes through the ticket's agent, so that the ticket gets the new verdict too.
  */
-export function continuation(
+export function buildContinuationMessage(
   { agent, work: { task }, stored: { call }, ticket }: FoundTask,
   action: Pick<CodingRequest, 'reply' | 'approve'>,
 ): { readonly contract: string; readonly data: unknown; readonly user?: string } {

@@ -3,12 +3,12 @@ import { HALT_MODES } from '../core/protocol/halt-levels.ts';
 import { displayName } from '../platform/host-address.ts';
 import type { HaltRow } from '../platform/index.ts';
 
-export function haltWords({ id, scope, level, by, reason }: Record<'id' | 'scope' | 'level' | 'by' | 'reason', string>): string {
+export function formatHalt({ id, scope, level, by, reason }: Record<'id' | 'scope' | 'level' | 'by' | 'reason', string>): string {
   return `${id}: ${displayName(scope)} is ${level} by ${by}${reason === '' ? '' : `: ${reason}`}`;
 }
 
 /** The command that lifts a halt, or '' if it cannot be lifted. */
-export function endOf({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
+export function liftCommand({ id, scope, level, there }: Pick<HaltRow, 'id' | 'scope' | 'level' | 'there'>): string {
   const { liftedBy } = HALT_MODES[level];
   if (liftedBy === null) return '';
   if (!id.startsWith('halt/')) return 'skein lease follow PLACE'; // not an order, but a missing lease from the followed machine

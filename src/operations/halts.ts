@@ -1,12 +1,12 @@
 /** Ordering, planning, listing and lifting halts. */
 import { HALT_SCOPES, isHaltScope } from '../core/protocol/halt-order.ts';
-import { freezesOf } from '../platform/halt/orders.ts';
+import { findFreezes } from '../platform/halt/orders.ts';
 import { hostId, storedName } from '../platform/host-address.ts';
 import type { HaltRequest, HaltRow, ResumeReport } from '../platform/index.ts';
 import { failure, unwrap } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import type { Deployments } from './deployments.ts';
-import { haltWords } from './halt-text.ts';
+import { formatHalt } from './halt-text.ts';
 import { haltTarget } from './targets.ts';
 import type { Signer, RecordedHalt, HaltPlan } from './types.ts';
 
@@ -22,9 +22,9 @@ export type Confirm = (halts: readonly HaltRow[]) => Promise<void>;
  * Parses the target that the user named into a halt scope. No target means everything, because an emergency stop must not ask
  * questions.
  */
-export function haltScope(word: string | undefined): string {
-  if (word === undefined || word === 'all') return 'global';
-  const scope = storedName(word)
+export function haltScope(target: string | undefined): string {
+  if (target === undefined || target === 'all') return 'global';
+  const scope = storedName(target)
     .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
     .replace(/^agent:([^/]+)\//, 'agent/$1:') // not agent/<fleet>/<name>, which a halt of an agent called <fleet> would cover
     .replace(/^host:/, 'host/');
@@ -32,7 +32,7 @@ export function haltScope(word: string | undefined): string {
   const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
   // Use the id, since a name may have characters that a scope cannot.
   if (realm !== undefined) return `host/${hostId(realm, name!)}`;
-  const what = `"${word}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`;
+  const what = `"${target}" is not a halt target: use all, a run number, fleet/NAME, agent:FLEET/NAME, or a name that starts with ${HALT_SCOPES.join('/, ')}/`;
   throw failure('usage', what, 'skein halt agent/a17');
 }
 
@@ -60,7 +60,7 @@ export async function thaw(
   { scope, reason = 'thaw', ...signer }: Signer & { readonly scope: string; readonly reason?: string | undefined },
   confirm?: Confirm,
 ): Promise<readonly ResumeReport[]> {
-  const frozen = unwrap(freezesOf(await ownHalts(deployment, false), scope));
+  const frozen = unwrap(findFreezes(await ownHalts(deployment, false), scope));
   await confirm?.(frozen);
   const ids = frozen.map(({ id }) => id);
   return deployment.halts.resume(ids, reason.toWellFormed(), signer);
@@ -74,7 +74,7 @@ export async function isLocalHalt(deployment: Deployment, id: string): Promise<b
   const rows = deployment.kind === 'directory' ? [] : (await deployment.halts.list(true)).filter((row) => row.id === id);
   const [local, shared] = [rows.find((row) => row.local), rows.find((row) => !row.local)];
   if (local === undefined || shared === undefined) return local !== undefined;
-  const details = [`this state directory: ${haltWords(local)}`, `the cluster: ${haltWords(shared)}`];
+  const details = [`this state directory: ${formatHalt(local)}`, `the cluster: ${formatHalt(shared)}`];
   throw failure('usage', `two halts are called ${id}`, 'add --local for the first, or --store URL for the second', details);
 }
 
@@ -103,7 +103,7 @@ export async function planHalt(deployments: Deployments, scope: string): Promise
   const directory = deployments.directory();
   const cluster = haltTarget(scope).reach === 'directory' ? null : await deployments.cluster();
   if (cluster === null) return directory.halts.plan(scope);
-  const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.of(name)));
+  const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.forFleet(name)));
   const plans = await Promise.all([...fleets, directory].map((one) => one.halts.plan(scope)));
   return { ...plans[0]!, scopes: [...new Set(plans.flatMap(({ scopes }) => scopes))].toSorted() };
 }

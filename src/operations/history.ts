@@ -70,7 +70,7 @@ export async function pruneHistory(
 
 /** Lists all ledgers. A cluster's ledger replaces the local one that it was imported from. */
 export async function listLedgers(deployments: Deployments): Promise<LedgerSource[]> {
-  const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.of(name)));
+  const fleets = await Promise.all((await deployments.clusterFleets()).map((name) => deployments.forFleet(name)));
   const ledgers = await Promise.all([deployments.directory(), ...fleets].map((one) => one.ledgers()));
   return [...new Map(ledgers.flat().map((one) => [one.name, one])).values()];
 }

@@ -1,15 +1,15 @@
 /** The operating commands, as functions over a `Deployment`: a state directory, or a fleet in PostgreSQL. */
 export { parseAge } from './age.ts';
 export { type DecidedApproval, decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
-export { type Attention, attentionOfFlow, type Health } from './attention.ts';
+export { type Attention, flowAttention, type Health } from './attention.ts';
 export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
 export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';
 export { type FleetShardReading, readFleetShards } from './fleet-shards.ts';
 export { inspectHosts } from './directory/hosts.ts';
-export { continuation, type FleetTask, FleetTaskReader, type FoundTask } from './fleet-tasks.ts';
-export { endOf, haltWords, participantName } from './halt-text.ts';
+export { buildContinuationMessage, type FleetTask, FleetTaskReader, type FoundTask } from './fleet-tasks.ts';
+export { liftCommand, formatHalt, participantName } from './halt-text.ts';
 export {
   activeHalts,
   type Confirm,
@@ -34,14 +34,14 @@ export {
 export { cancelMessages, planCancel } from './message-cancel.ts';
 export { parseFilter } from './message-filter.ts';
 export { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
-export { FLOW_HOST, fleetOfHost } from './host-names.ts';
+export { FLOW_HOST, owningFleet } from './host-names.ts';
 export { type ClusterSettings, findCluster, type Location, namesRun, openDirectory } from './location.ts';
 export { type Learned, learnIn, learnRequest, type Statement } from './memory/learn.ts';
 export { type Recalled, recallFrom } from './memory/recall.ts';
-export { chooseMemory, destinationOf, findScope, isOfFleet, isServed, learnFromRuns } from './memory/targets.ts';
-export { memoryFailure, selectMemories, wholeScope } from './memory/targets.ts';
+export { chooseMemory, writeDestination, findScope, isFleetMemory, isServed, learnFromRuns } from './memory/targets.ts';
+export { memoryFailure, selectMemories, expandScopeName } from './memory/targets.ts';
 export { meshStatus } from './mesh-status.ts';
-export { namesMesh, targetWord } from './mesh-targets.ts';
+export { namesMesh, normalizeMeshTarget } from './mesh-targets.ts';
 export { readReadiness, scrapeMetrics } from './monitoring.ts';
 export { Resources } from './resources.ts';
 export { chosenRun, runNumber } from './run-names.ts';
@@ -50,8 +50,8 @@ export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Statu
 export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';
 export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
-export { removeTokens, sourcesOf } from './watch/sources.ts';
+export { removeTokens, openWatchSources } from './watch/sources.ts';
 export { WATCH_DEFAULTS, watchFleet, type WatchOptions, withinRateLimits } from './watch/watch-fleet.ts';
-export { isObjectUrl, uploading, downloading, getObject, putObject } from './object-storage.ts';
+export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';

@@ -1,6 +1,6 @@
 /** Finds the state directory and the cluster that a process should work on, without connecting to either. */
 import { basename, dirname } from 'node:path';
-import { messageOf } from '../core/kernel/index.ts';
+import { errorMessage } from '../core/kernel/index.ts';
 import { readRecord, recordPaths } from '../features/fleet/cluster/home.ts';
 import type { ConnectClusterOptions } from '../features/fleet/index.ts';
 import { locateHome } from '../platform/home-location.ts';
@@ -60,7 +60,7 @@ export function findCluster(location: Location, fleet: string | null): ConnectCl
     const regionStores = { ...record?.regionStores, ...given.regionStores };
     return record && { store: record.store, regionStores, nats: record.nats, security, fleet: record.fleet, home };
   } catch (error) {
-    throw failure('usage', messageOf(error), 'pass --fleet NAME');
+    throw failure('usage', errorMessage(error), 'pass --fleet NAME');
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * Cancels the unfinished messages that match a filter, in two phases: a plan lists them, and then exactly those are cancelled.
  */
-import { messageOf, SkeinError } from '../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import type { FleetConnection, MessageFilter } from '../features/fleet/index.ts';
 import { failure } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
@@ -68,7 +68,7 @@ export async function cancelMessages(
         result[wasOpen === true ? 'cancelled' : 'gone'].push(id);
       } catch (error) {
         if (error instanceof SkeinError && ['not-running', 'closed'].includes(error.code)) stopped = error;
-        result.failed.push({ id, error: messageOf(error) });
+        result.failed.push({ id, error: errorMessage(error) });
       }
   };
   await Promise.all(Array.from({ length: AT_ONCE }, work));

@@ -1,5 +1,5 @@
 /** Searches the messages of one fleet or of all: the unfinished ones, and then the finished ones, each newest first. */
-import { messageOf } from '../core/kernel/index.ts';
+import { errorMessage } from '../core/kernel/index.ts';
 import type { FoundMessage, Hits, MessageFilter, MessagePosition, SearchOptions } from '../features/fleet/index.ts';
 import { listHosts } from '../platform/home-hosts.ts';
 import type { Deployment } from './deployment.ts';
@@ -41,19 +41,19 @@ export async function searchEverywhere(
   const { home } = deployments.directory();
   const { hosts, unreadable } = listHosts(home);
   const problems = [...unreadable];
-  const unread = (place: string, error: unknown): never[] => (
-    problems.push(`${place} could not be searched: ${messageOf(error)}`),
+  const reportUnreadable = (place: string, error: unknown): never[] => (
+    problems.push(`${place} could not be searched: ${errorMessage(error)}`),
     []
   );
-  const clustered: readonly string[] = await deployments.clusterFleets().catch((error: unknown) => unread('The cluster', error));
+  const clustered: readonly string[] = await deployments.clusterFleets().catch((error: unknown) => reportUnreadable('The cluster', error));
   const local = hosts.filter(({ label }) => label.startsWith(FLOW_HOST)).map(({ label }) => label.slice(FLOW_HOST.length));
   const search = async (fleet: string): Promise<FleetHits> => {
-    const deployment = clustered.includes(fleet) ? await deployments.of(fleet) : deployments.directory();
+    const deployment = clustered.includes(fleet) ? await deployments.forFleet(fleet) : deployments.directory();
     const found = await searchFleet(deployment, fleet, filter, options);
     return { ...found, notes: found.notes.map((note) => `${fleet}: ${note}`) };
   };
   const names = [...new Set([...clustered, ...local])];
-  const found = await Promise.all(names.map((name) => search(name).catch((error: unknown) => unread(name, error))));
+  const found = await Promise.all(names.map((name) => search(name).catch((error: unknown) => reportUnreadable(name, error))));
   const page = firstPage(found.flat(), options.limit);
   return { ...page, notes: [...problems, ...page.notes], isComplete: page.isComplete && problems.length === 0 };
 }

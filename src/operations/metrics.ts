@@ -11,7 +11,7 @@ export interface Metrics {
   readonly text: string;
 }
 
-export function samplesIn(text: string): string[] {
+export function sampleLines(text: string): string[] {
   return text.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
 }
 

@@ -1,6 +1,6 @@
 /** A server's responses to a Prometheus scrape and to a readiness probe. They cover the whole state directory, or the cluster. */
-import { messageOf } from '../core/kernel/index.ts';
-import { healthOf, listHosts } from '../platform/home-hosts.ts';
+import { errorMessage } from '../core/kernel/index.ts';
+import { fetchHostHealth, listHosts } from '../platform/home-hosts.ts';
 import { ProblemError } from '../platform/problem.ts';
 import { type Deployments, withDeployment } from './deployments.ts';
 import { hostTarget } from './targets.ts';
@@ -25,17 +25,17 @@ export async function readReadiness(deployments: Deployments): Promise<Readiness
   try {
     await (await (await deployments.cluster())?.link())?.nodes();
   } catch (error) {
-    return { status: 'not-ready', reasons: [messageOf(error)] };
+    return { status: 'not-ready', reasons: [errorMessage(error)] };
   }
-  const ofHosts = hosts
+  const hostProblems = hosts
     .filter(({ pid }) => pid !== null)
     .map(async (host) => {
-      const health = await healthOf(host);
+      const health = await fetchHostHealth(host);
       if (health === null) return [`${host.label} does not answer`];
       const alerts = health.alerts.map(({ rule, detail }) => `${host.label}: ${rule}: ${detail}`);
       return health.failure === null ? alerts : [`${host.label} has failed: ${health.failure}`];
     });
-  const reasons = [...unreadable, ...(await Promise.all(ofHosts)).flat()];
+  const reasons = [...unreadable, ...(await Promise.all(hostProblems)).flat()];
   return { status: reasons.length === 0 ? 'ready' : 'degraded', reasons };
 }
 

@@ -7,7 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import { tmpdir } from 'node:os';
 import type * as S3 from '@aws-sdk/client-s3';
 import type * as Storage from '@aws-sdk/lib-storage';
-import { messageOf } from '../core/kernel/index.ts';
+import { errorMessage } from '../core/kernel/index.ts';
 import { failure } from '../platform/problem.ts';
 import { temporaryName } from '../runtime/embedded/process-identity.ts';
 
@@ -37,7 +37,7 @@ export function getObject<T>(url: string, read: (body: Readable) => Promise<T>):
 }
 
 /** Calls `write` to create a temporary file, and uploads that as the object. */
-export async function uploading<T>(url: string, write: (file: string) => Promise<T>): Promise<T> {
+export async function uploadViaFile<T>(url: string, write: (file: string) => Promise<T>): Promise<T> {
   await withClient(url, 'written', async () => {}); // a wrong URL or a missing package fails before the work
   return withTemporaryFile(async (file) => {
     const result = await write(file);
@@ -47,7 +47,7 @@ export async function uploading<T>(url: string, write: (file: string) => Promise
 }
 
 /** Downloads the object to a temporary file, and calls `read` with it. */
-export function downloading<T>(url: string, read: (file: string) => Promise<T>): Promise<T> {
+export function downloadViaFile<T>(url: string, read: (file: string) => Promise<T>): Promise<T> {
   return withTemporaryFile(async (file) => {
     await getObject(url, (body) => pipeline(body, createWriteStream(file)));
     return read(file);
@@ -72,13 +72,13 @@ async function withClient<T>(url: string, done: 'read' | 'written', use: (connec
   });
   const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_REGION } = process.env;
   // Servers other than AWS usually have no host name per bucket, and often no regions.
-  const elsewhere = (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
-  const client = new base.S3Client({ ...elsewhere, requestHandler: { connectionTimeout: 10_000, socketTimeout: 120_000 } });
+  const customEndpoint = (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
+  const client = new base.S3Client({ ...customEndpoint, requestHandler: { connectionTimeout: 10_000, socketTimeout: 120_000 } });
   try {
     return await use({ sdk: { ...base, Upload }, client, object: { Bucket, Key } });
   } catch (error) {
     if ((error as Error).name === 'PreconditionFailed') throw failure('refused', `${url} already exists`, 'choose another key');
-    throw failure('missing', `${url} cannot be ${done}: ${messageOf(error)}`, 'check the URL and the AWS_ environment variables');
+    throw failure('missing', `${url} cannot be ${done}: ${errorMessage(error)}`, 'check the URL and the AWS_ environment variables');
   } finally {
     client.destroy();
   }

@@ -1,5 +1,5 @@
 /** Works out what it takes to lift a halt, for halt plans and reports. */
-import { HALTS_ONLY, rolesOf } from '../core/protocol/halt-order.ts';
+import { HALTS_ONLY, signerRoles } from '../core/protocol/halt-order.ts';
 import type { HaltAuthority } from '../core/protocol/index.ts';
 import type { HaltPlan } from './types.ts';
 
@@ -10,5 +10,5 @@ export function resumeTerms(
 ): Pick<HaltPlan, 'resumeNeeds' | 'roles' | 'serverCanResume'> {
   const approvers = signers.filter(({ role }) => role !== HALTS_ONLY);
   const roles = [...new Set(approvers.map(({ role }) => role))];
-  return { resumeNeeds, roles, serverCanResume: rolesOf(approvers, publicKey).length > 0 };
+  return { resumeNeeds, roles, serverCanResume: signerRoles(approvers, publicKey).length > 0 };
 }

@@ -4,15 +4,15 @@ import { refuse } from '../platform/problem.ts';
 import type { Fleet } from './repo/index.ts';
 
 /** Parses a run name. `12`, `run/12` and `skein/12` are the same run. */
-export function runNumber(word: string): Outcome<string> {
-  const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(word)?.[1];
+export function runNumber(name: string): Outcome<string> {
+  const number = /^(?:run\/|skein\/|refs\/heads\/skein\/)?([1-9][0-9]{0,8})$/.exec(name)?.[1];
   if (number !== undefined) return { ok: true, value: number };
-  return refuse('usage', `"${word}" is not a run number, such as 12`, [], 'skein runs');
+  return refuse('usage', `"${name}" is not a run number, such as 12`, [], 'skein runs');
 }
 
 /** The run that was named, else the newest. */
-export async function chosenRun(fleet: Fleet, word: string | null | undefined): Promise<Outcome<string>> {
-  if (word !== undefined && word !== null) return runNumber(word);
+export async function chosenRun(fleet: Fleet, name: string | null | undefined): Promise<Outcome<string>> {
+  if (name !== undefined && name !== null) return runNumber(name);
   const newest = (await fleet.list())[0];
   if (newest !== undefined) return { ok: true, value: newest.run };
   return refuse('missing', 'this repository has no run yet', [], 'skein run');

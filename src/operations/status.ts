@@ -1,6 +1,6 @@
 /** The status of a deployment: what it runs, and what needs attention. */
 import type { ClusterStatus, NodeInfo } from '../features/fleet/index.ts';
-import type { FlowReading } from '../features/flow/index.ts';
+import type { FlowSnapshot } from '../features/flow/index.ts';
 import type { ShardsReading } from '../features/shards/index.ts';
 import type { HaltRow } from '../platform/index.ts';
 import type { Attention, HostState, NodeHealth } from './attention.ts';
@@ -22,7 +22,7 @@ export interface HostsStatus extends Pick<ShardsReading, 'shards' | 'health'> {
   readonly home: string;
   readonly halts: readonly HaltRow[];
   readonly attention: readonly Attention[];
-  readonly flows: readonly FlowReading[];
+  readonly flows: readonly FlowSnapshot[];
   /** The flows that are fleets. A fleet's memory and shard are hosts of their own. */
   readonly fleets: readonly string[];
   readonly memories: readonly { host: string | null; ledger: string; pid: number | null; encrypted: boolean }[];

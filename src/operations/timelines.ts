@@ -44,7 +44,7 @@ export async function explainSubject(deployment: Deployment, subject: string, ru
   if (explained.run !== null) return explained;
   const line = (kind: string, who: string, what: string) => ({ ...explained.lines.at(-1)!, entry: null, kind, who, what });
   // If the waits cannot be read, still show the history, with a note.
-  const unread = (error: unknown): Explained['lines'] => {
+  const unreadableWaits = (error: unknown): Explained['lines'] => {
     if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
     return 'code' in error && error.code === 'not-found'
       ? []
@@ -60,8 +60,8 @@ export async function explainSubject(deployment: Deployment, subject: string, ru
   const added = await deployment
     .flows()
     .then(
-      ({ flows }) => Promise.all(flows.filter(({ status }) => status.open > 0).map(({ name }) => waitsIn(name).catch(unread))),
-      unread,
+      ({ flows }) => Promise.all(flows.filter(({ status }) => status.open > 0).map(({ name }) => waitsIn(name).catch(unreadableWaits))),
+      unreadableWaits,
     );
   return { ...explained, lines: [...explained.lines, ...added.flat()] };
 }

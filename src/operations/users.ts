@@ -1,7 +1,7 @@
 /** Erases and exports end users: through a fleet's process if it runs, and otherwise in the files of an embedded fleet. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { messageOf, SkeinError } from '../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import { recordPath } from '../features/fleet/cluster/home.ts';
 import { findFleet } from '../features/fleet/connection.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
@@ -35,7 +35,7 @@ export async function withUsers<T>(
 export async function repeatErasuresIn(home: string, fleets: readonly string[]): Promise<string[]> {
   const left: string[] = [];
   for (const fleet of fleets) {
-    const unreached = await repeatStoppedErasures(home, fleet).catch((error: unknown) => [messageOf(error)]); // oxlint-disable-line no-await-in-loop -- one store at a time
+    const unreached = await repeatStoppedErasures(home, fleet).catch((error: unknown) => [errorMessage(error)]); // oxlint-disable-line no-await-in-loop -- one store at a time
     left.push(...unreached.map((detail) => `${fleet}: ${detail}`));
   }
   return left;

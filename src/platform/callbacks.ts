@@ -1,5 +1,5 @@
 /** Calls a user's callback so that its failure cannot end the process or interrupt the host. */
-import { messageOf } from '../core/kernel/index.ts';
+import { errorMessage } from '../core/kernel/index.ts';
 
 /**
  * Wraps `callback` so that an exception or a rejection becomes a process warning. A repeat of the last error is not reported
@@ -12,7 +12,7 @@ export function guarded<A extends readonly unknown[]>(
   if (callback === undefined) return () => {};
   let last = '';
   const report = (error: unknown): void => {
-    const text = `${name} threw: ${messageOf(error)}`;
+    const text = `${name} threw: ${errorMessage(error)}`;
     if (text !== last) warn((last = text));
   };
   return (...args) => {

@@ -16,22 +16,22 @@ import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
 /** Returns the dead letters in a store, oldest first. Throws `StoreError` if the store is unreadable or encrypted. */
-export function deadLettersOf(store: string): readonly host.DeadLetter[] {
-  const letters = readStore(store, [[host.HOST_ROOM, host.DEAD_TABLE]]).records;
+export function readDeadLetters(store: string): readonly host.DeadLetter[] {
+  const letters = readStore(store, [[host.HOST_ACTOR, host.DEAD_TABLE]]).records;
   if (letters.some(({ value }) => isSealed(value)))
     throw new StoreError('failed', 'the dead letters are encrypted: only the program that opens this host has the passphrase');
   return letters.map(({ value }) => JSON.parse(value) as host.DeadLetter).toSorted((a, b) => a.at - b.at);
 }
 
-/** The host's side of `settleLetter`: a handler for its command socket that passes the retry or drop to the host. */
-export function letterCommands(say: OpenHost['say']): HostCommands {
+/** The host's side of `retryOrDropLetter`: a handler for its command socket that passes the retry or drop to the host. */
+export function deadLetterCommands(send: OpenHost['say']): HostCommands {
   return {
     'dead-letter': async ({ action, key, person, from }) => {
       if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop'))
         return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
       const subject = typeof person === 'string' ? person : '';
-      if (action === 'retry' && typeof from === 'string') await say(host.RestartDead, { key, from }, { priority: 0, subject });
-      else await say(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
+      if (action === 'retry' && typeof from === 'string') await send(host.RestartDead, { key, from }, { priority: 0, subject });
+      else await send(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
       return { ok: true };
     },
   };
@@ -41,15 +41,15 @@ export function letterCommands(say: OpenHost['say']): HostCommands {
  * Retries or drops one dead letter. The ledger records `person` as the author, if given. `from` names the step from which a
  * retried handler runs again (see `RestartDead`).
  */
-export async function settleLetter(
-  at: { readonly run: string; readonly store: string },
+export async function retryOrDropLetter(
+  location: { readonly run: string; readonly store: string },
   key: string,
   action: 'retry' | 'drop',
   person?: string,
   from?: string,
 ): Promise<Outcome<DeadLetterDone>> {
-  const next = `skein dlq show ${key} --run ${at.run}`;
-  const answer = await askHost(at.store, { verb: 'dead-letter', action, key, person: person ?? null, from: from ?? null });
+  const next = `skein dlq show ${key} --run ${location.run}`;
+  const answer = await askHost(location.store, { verb: 'dead-letter', action, key, person: person ?? null, from: from ?? null });
   if (typeof answer !== 'string') {
     if (answer.ok) return { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' };
     return refuse('refused', answer.detail, [], next);
@@ -58,8 +58,8 @@ export async function settleLetter(
   // The host did not answer, so change its store directly. If the host hangs and still locks the store, the error names its
   // process.
   try {
-    const isDone = await changeStored(at.store, (records) => {
-      const record = records.find((one) => one.room === host.HOST_ROOM && one.table === host.DEAD_TABLE && one.key === key);
+    const isDone = await changeStored(location.store, (records) => {
+      const record = records.find((one) => one.room === host.HOST_ACTOR && one.table === host.DEAD_TABLE && one.key === key);
       if (record === undefined) return null;
       const { retryFrom: _, ...letter } = JSON.parse(record.value) as host.DeadLetter;
       const value =
@@ -67,7 +67,7 @@ export async function settleLetter(
       return {
         write: { ...record, value },
         body: { letter: key, done, by: person ?? 'operator' },
-        causation: host.messageIn(letter),
+        causation: host.letterMessageId(letter),
       };
     });
     if (isDone) return { ok: true, value: done };

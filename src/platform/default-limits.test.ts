@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { work } from '../core/contracts/index.ts';
-import { changedAllowances, raisedLimits, NOTHING_SAID } from './default-limits.ts';
+import { mergeAllowances, raisedLimits, NO_ALLOWANCES } from './default-limits.ts';
 
 const limits = (over: Partial<work.Limits> = {}): work.Limits => ({
   agentsMax: 2,
@@ -19,7 +19,7 @@ it('a limit is raised when it is higher or gone, and a cap that was asked for ta
   expect(raisedLimits(limits(), limits({ agentsMax: 1, each: { memory: 3, files: 9 } }))).toEqual([]);
   const capped = (costMax: number): work.Limits => ({
     ...limits({ costMax }),
-    ...changedAllowances(limits(), NOTHING_SAID, costMax),
+    ...mergeAllowances(limits(), NO_ALLOWANCES, costMax),
   });
   const raised = { what: 'costMax', from: 20, to: 30 };
   expect([capped(10), capped(30)].map((after) => raisedLimits(limits(), after))).toEqual([[], [raised]]);

@@ -12,10 +12,10 @@ const TOKENS_EACH = 30_000_000;
 const PROCESSES = 2_048; // a test runner with its workers starts a few hundred
 const FILES = 65_536;
 
-export const NOTHING_SAID: Allowances = { all: {}, each: {}, agents: [] };
+export const NO_ALLOWANCES: Allowances = { all: {}, each: {}, agents: [] };
 
 /** The default limits for this machine. If the user set a cost limit (`costMax`), the default cost limit is left out. */
-export function usualAllowances(costMax: number | null): Required<Pick<work.Limits, 'all' | 'each'>> {
+export function defaultAllowances(costMax: number | null): Required<Pick<work.Limits, 'all' | 'each'>> {
   // In a container, use its memory limit if that is below the machine's memory.
   const constrained = process.constrainedMemory();
   const memory = Math.floor(0.8 * Math.min(totalmem(), constrained > 0 ? constrained : Infinity));
@@ -34,26 +34,26 @@ export function raisedLimits(before: work.Limits, after: work.Limits): readonly 
     ...Object.entries(all ?? {}).map(([what, max]): [string, number] => [what === 'cost' ? 'costMax' : `all.${what}`, max]),
     ...agents.flatMap(({ name, ...own }) => Object.entries(own).map(([what, max]): [string, number] => [`${name}.${what}`, max])),
   ];
-  const now = new Map(amounts(after).filter(([, max]) => max !== null));
+  const current = new Map(amounts(after).filter(([, max]) => max !== null));
   return amounts(before).flatMap(([what, from]) => {
-    const to = now.get(what) ?? null;
+    const to = current.get(what) ?? null;
     return from !== null && (to ?? Infinity) > from ? [{ what, from, to }] : [];
   });
 }
 
 /** Applies newly requested limits on top of the previous ones. An explicit `costMax` removes `all.cost`. */
-export function changedAllowances(
+export function mergeAllowances(
   before: Pick<work.Limits, 'all' | 'each' | 'agents'>,
-  said: Allowances,
+  requested: Allowances,
   costMax: number | null,
 ): Pick<work.Limits, 'all' | 'each' | 'agents'> {
-  const { cost, ...all } = { ...before.all, ...said.all };
-  const names = new Set([...(before.agents ?? []), ...said.agents].map(({ name }) => name));
-  const of = (list: readonly work.AgentAllowance[] | undefined, name: string): work.AgentAllowance | undefined =>
+  const { cost, ...all } = { ...before.all, ...requested.all };
+  const names = new Set([...(before.agents ?? []), ...requested.agents].map(({ name }) => name));
+  const findAgent = (list: readonly work.AgentAllowance[] | undefined, name: string): work.AgentAllowance | undefined =>
     list?.find((each) => each.name === name);
   return {
     all: { ...all, ...(cost === undefined || costMax !== null ? {} : { cost }) },
-    each: { ...before.each, ...said.each },
-    agents: [...names].map((name) => ({ ...of(before.agents, name), ...of(said.agents, name), name })),
+    each: { ...before.each, ...requested.each },
+    agents: [...names].map((name) => ({ ...findAgent(before.agents, name), ...findAgent(requested.agents, name), name })),
   };
 }

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import type { Alert } from '../core/governance/index.ts';
 import { StoreError } from '../core/ports/store.ts';
 import { HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register.ts';
-import type { Measured } from '../runtime/embedded/metrics.ts';
-import { witnessOf } from '../runtime/embedded/places.ts';
-import { lookAtStore } from '../runtime/embedded/store/reading.ts';
+import type { MetricSample } from '../runtime/embedded/metrics.ts';
+import { witnessPath } from '../runtime/embedded/places.ts';
+import { readStoreStatus } from '../runtime/embedded/store/reading.ts';
 import { readWitness } from '../runtime/embedded/store/witness.ts';
 import { hostId } from './host-address.ts';
 import { askHost } from './host-commands.ts';
@@ -43,17 +43,17 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
   };
   const directory = join(home, 'hosts');
   if (!existsSync(directory)) return { hosts: [], unreadable };
-  const logs = attempt(() => readWitness(witnessOf(home)))?.logs ?? [];
+  const logs = attempt(() => readWitness(witnessPath(home)))?.logs ?? [];
   const labels = new Map([
-    ...enteredNames(home),
+    ...labelsFromHaltRecord(home),
     ...logs.map(({ origin, name }) => [origin.slice(origin.lastIndexOf('/') + 1), name] as const),
   ]);
   const hosts = readdirSync(directory).flatMap((id): StoredHost[] => {
     const store = join(directory, id, 'store.db');
-    const look = existsSync(store) ? attempt(() => lookAtStore(store)) : null;
+    const info = existsSync(store) ? attempt(() => readStoreStatus(store)) : null;
     // The policy ledger and the records of `skein a2a` are stores, but no host ever opens them.
-    if (look === null || isBareStore(look.realm, id)) return [];
-    const { realm, opened, asOf } = look;
+    if (info === null || isBareStore(info.realm, id)) return [];
+    const { realm, opened, asOf } = info;
     const pid = opened?.alive === true ? opened.pid : null;
     return [{ label: labels.get(id) ?? `host/${realm}/${id}`, realm, id, store, pid, wasKilled: opened?.alive === false, asOf }];
   });
@@ -68,7 +68,7 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
  * Pairs of host id and label from the halt record. The ledger's witness, the usual source of labels, only learns a host's name
  * with its first checkpoint.
  */
-function enteredNames(home: string): readonly (readonly [string, string])[] {
+function labelsFromHaltRecord(home: string): readonly (readonly [string, string])[] {
   let register: HaltRegister | null = null;
   try {
     register = new HaltRegister({ path: join(home, 'halt.db'), readOnly: true });
@@ -85,14 +85,14 @@ function enteredNames(home: string): readonly (readonly [string, string])[] {
 }
 
 export interface HostHealth {
-  readonly measured: readonly Measured[];
+  readonly measured: readonly MetricSample[];
   readonly alerts: readonly Alert[];
   /** Why the host has stopped permanently although its process is alive, or null. */
   readonly failure: string | null;
 }
 
 /** Asks a host for its metrics and alerts. Returns null if it is not running or does not answer. */
-export async function healthOf({ pid, store }: StoredHost): Promise<HostHealth | null> {
+export async function fetchHostHealth({ pid, store }: StoredHost): Promise<HostHealth | null> {
   const answer = pid === null ? null : await askHost(store, { verb: 'metrics' });
   return answer === null || typeof answer === 'string' || !Array.isArray((answer as Partial<HostHealth>).measured)
     ? null

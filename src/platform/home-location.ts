@@ -27,7 +27,7 @@ export function locateHome({ cwd, env, home, create = false }: HomeQuery): Outco
   const variable = env['SKEIN_HOME'];
   if (typeof home === 'string') return namedHome(resolve(cwd, home), '--home', create);
   if (variable !== undefined && variable !== '') return namedHome(resolve(cwd, variable), 'SKEIN_HOME', create);
-  const place = meshPlace(resolve(cwd));
+  const place = findProjectRoot(resolve(cwd));
   const found = join(place, '.skein');
   if (create || existsSync(found) || existsSync(join(place, '.git'))) return { ok: true, value: found };
   return refuse(
@@ -56,7 +56,7 @@ function namedHome(path: string, source: string, create: boolean): Outcome<strin
 /**
  * The directory in which a mesh or a flow keeps its `.skein`: the nearest one upwards that has a `.skein` or `.git`, else `cwd`.
  */
-export function meshPlace(cwd: string): string {
+export function findProjectRoot(cwd: string): string {
   for (let at = cwd; ; at = dirname(at)) {
     if (existsSync(join(at, '.skein')) || existsSync(join(at, '.git'))) return at;
     if (dirname(at) === at) return cwd;

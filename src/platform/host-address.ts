@@ -24,8 +24,8 @@ export function displayName(stored: string): string {
 }
 
 /** Reverses `displayName` for the parts of a fleet. `flow/NAME` means the same as `fleet/NAME`. */
-export function storedName(word: string): string {
-  return word
+export function storedName(name: string): string {
+  return name
     .replace(/^fleet\/([a-z\d-]+)\/memory$/, 'host/memory/fleet-$1')
     .replace(/^fleet\/([a-z\d-]+)\/shard$/, 'host/fleet/fleet-$1')
     .replace(/^(?:fleet|flow)\//, 'host/flow/');

@@ -8,7 +8,7 @@ import type { Metrics } from '../runtime/embedded/index.ts';
 
 const RECOVERED_MS = 6000; // time without a failure that resolves the store alert; exceeds the host's retry interval
 
-export interface HostMeasured {
+export interface HostAlertsOptions {
   readonly metrics: Metrics;
   /** The contracts that the host's actors accept. Each has a p95 latency target. */
   readonly contracts: readonly Contract[];
@@ -28,12 +28,12 @@ export interface HostMeasured {
 export class HostAlerts {
   readonly #firing = new Map<string, Alert>();
   readonly #timer: NodeJS.Timeout;
-  readonly #say: (alert: Alert) => void;
+  readonly #onAlert: (alert: Alert) => void;
   #recovery: NodeJS.Timeout | undefined;
 
-  constructor({ metrics, contracts, targetMsMin = 0, silent, isAway, clockAheadMs, say }: HostMeasured) {
+  constructor({ metrics, contracts, targetMsMin = 0, silent, isAway, clockAheadMs, say }: HostAlertsOptions) {
     const firing = this.#firing;
-    this.#say = say;
+    this.#onAlert = say;
     metrics.gauges(function* () {
       yield ['skein_host_store_failing', Number(firing.has(STORE_FAILING))];
       yield ['skein_host_clock_ahead_ms', clockAheadMs?.() ?? 0];
@@ -47,7 +47,7 @@ export class HostAlerts {
     watch.begin(metrics.read());
     this.#timer = setInterval(() => {
       metrics.turn();
-      for (const alert of watch.look(metrics.read())) {
+      for (const alert of watch.evaluate(metrics.read())) {
         if (alert.state === 'firing') this.#firing.set(alert.rule + alert.labels, alert);
         else this.#firing.delete(alert.rule + alert.labels);
         say(alert);
@@ -66,11 +66,11 @@ export class HostAlerts {
     const alert: Alert = { ...about, state: 'firing', detail: message.slice(0, 1000) };
     const isNew = !this.#firing.has(STORE_FAILING);
     this.#firing.set(STORE_FAILING, alert);
-    if (isNew) this.#say(alert);
+    if (isNew) this.#onAlert(alert);
     clearTimeout(this.#recovery);
     this.#recovery = setTimeout(() => {
       this.#firing.delete(STORE_FAILING);
-      this.#say({ ...about, state: 'resolved', detail: 'the store has stopped failing' });
+      this.#onAlert({ ...about, state: 'resolved', detail: 'the store has stopped failing' });
     }, RECOVERED_MS).unref();
   }
 

@@ -9,7 +9,7 @@ const Note = defineContract(
   'demo.intent.note.v1',
   Type.Object({ items: Type.Array(Type.Unknown()) }, { additionalProperties: false }),
 );
-const room = () => ({
+const actor = () => ({
   name: 'notes',
   recordVersion: 1,
   contracts: [Note],
@@ -25,7 +25,7 @@ const room = () => ({
   },
   query: () => null,
 });
-const base = { realm: 'demo', name: 'one', rooms: [room] };
+const base = { realm: 'demo', name: 'one', rooms: [actor] };
 const opened = [];
 const open = async (more = {}) => (opened.push(await openHost({ ...base, ...more })), opened.at(-1));
 const warnings = () => vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
@@ -41,7 +41,7 @@ afterEach(async () => {
 test.each([
   [{ onFaild: () => {} }, 'unknown option "onFaild"; did you mean "onFailed"?'],
   [{ rooms: undefined }, '"rooms" must be an array'],
-  [{ rooms: [room()] }, '"rooms[0]" must be a function'],
+  [{ rooms: [actor()] }, '"rooms[0]" must be a function'],
   [{ home: 7 }, '"home" must be a path, got 7'],
   [{ peers: 'all' }, '"peers" must be one of'],
   [{ idempotencyKeysMax: Number.NaN }, '"idempotencyKeysMax" must be an integer'],

@@ -13,20 +13,20 @@ import {
   InvalidDataError,
   is,
   type Json,
-  messageOf,
+  errorMessage,
   MessageFailedError,
   type OptionRule,
   OverloadedError,
-  PassingMap,
+  HighChurnMap,
   type SkeinError,
   StorageError,
 } from '../core/kernel/index.ts';
 import { type LocalRequest, StoreError } from '../core/ports/index.ts';
-import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type Spoken } from '../core/protocol/index.ts';
+import { aContract, type Contract, type Envelope, makeEnvelope, type Refusal, type EnvelopeFields } from '../core/protocol/index.ts';
 
 const DATA_BYTES_MAX = 64 * 1024 * 1024; // all tasks of a large run arrive in one message
-const OFFERS_MAX = 8; // retries before a busy host's refusal becomes an error
-const OFFER_AGAIN_MS = 50; // the first retry delay; it doubles, because a reload on a busy disk takes seconds
+const RETRIES_MAX = 8; // retries before a busy host's refusal becomes an error
+const RETRY_DELAY_MS = 50; // the first retry delay; it doubles, because a reload on a busy disk takes seconds
 
 const anId = is.optional(is.nullable(is.matching(/^[\da-f]{32}$/, 'an id of 32 hexadecimal digits')));
 const aString = is.optional(is.string);
@@ -59,7 +59,7 @@ export class HostCalls {
   readonly #now: () => number;
   readonly #local = new WeakSet<Envelope>();
   /** The `reject` function of each call that awaits its acknowledgement. A failed host never answers, so `fail` calls them. */
-  readonly #unanswered = new PassingMap<(error: Error) => void, true>();
+  readonly #unanswered = new HighChurnMap<(error: Error) => void, true>();
   #failure: SkeinError | null = null;
   #isClosed = false;
   #submissions = 0;
@@ -94,19 +94,19 @@ export class HostCalls {
   /** Runs a callback-style query as a promise. If the host has failed or closed, that error replaces the query's own. */
   run<T>(call: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const ended = this.#ended();
+      const ended = this.#terminalError();
       if (ended === null) call(resolve, reject);
       else reject(ended);
     }).catch((cause: unknown) => {
-      throw this.#ended() ?? (cause instanceof StoreError ? new StorageError(cause.message, { cause }) : cause);
+      throw this.#terminalError() ?? (cause instanceof StoreError ? new StorageError(cause.message, { cause }) : cause);
     });
   }
 
   /** Sends a message to the host's actors, and resolves with the reply once the message is durably handled. */
-  say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
+  say<T>(contract: Contract<T>, data: T, headers: Partial<EnvelopeFields<T>> = {}): Promise<Json> {
     return new Promise((resolve, reject) => {
-      const envelope = this.#envelopeOf(contract, data, spoken);
-      this.#offer(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge), resolve, reject);
+      const envelope = this.#buildEnvelope(contract, data, headers);
+      this.#deliverWithRetries(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge), resolve, reject);
     });
   }
 
@@ -118,22 +118,22 @@ export class HostCalls {
       try {
         assertCanonical(requests); // inside the actor, the same failure would make the host reload
       } catch (cause) {
-        throw new InvalidDataError(`a request of a handler cannot be stored: ${messageOf(cause)}`, { cause });
+        throw new InvalidDataError(`a request of a handler cannot be stored: ${errorMessage(cause)}`, { cause });
       }
       const submission = { number: (this.#submissions += 1), room, requests };
-      this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge), resolve, reject);
+      this.#deliverWithRetries('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge), resolve, reject);
     });
   }
 
   /** Delivers an input, and retries with exponential backoff while the host is overloaded or reloading. */
-  #offer(
+  #deliverWithRetries(
     what: string,
     deliver: (acknowledge: Acknowledge) => Delivered,
     resolve: (result: Json) => void,
     reject: (error: unknown) => void,
-    left = OFFERS_MAX,
+    retriesLeft = RETRIES_MAX,
   ): void {
-    const ended = this.#ended();
+    const ended = this.#terminalError();
     if (ended !== null) return reject(ended);
     const answer = (refusal: Refusal | null, result: Json = null): void => {
       this.#unanswered.delete(reject);
@@ -141,9 +141,9 @@ export class HostCalls {
       if (/^the disk of .* is full \(/s.test(refusal.detail))
         return reject(new StorageError(refusal.detail, { code: 'disk-full' }));
       const isBusy = refusal.reason === 'unavailable' || refusal.reason === 'overloaded';
-      const end = isBusy ? this.#ended() : null;
-      if (!isBusy || end !== null || left === 0) return reject(end ?? errorOf(what, refusal));
-      setTimeout(() => this.#offer(what, deliver, resolve, reject, left - 1), OFFER_AGAIN_MS * 2 ** (OFFERS_MAX - left));
+      const end = isBusy ? this.#terminalError() : null;
+      if (!isBusy || end !== null || retriesLeft === 0) return reject(end ?? refusalError(what, refusal));
+      setTimeout(() => this.#deliverWithRetries(what, deliver, resolve, reject, retriesLeft - 1), RETRY_DELAY_MS * 2 ** (RETRIES_MAX - retriesLeft));
     };
     try {
       const delivered = deliver(answer);
@@ -154,7 +154,7 @@ export class HostCalls {
     }
   }
 
-  #envelopeOf<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>>): Envelope {
+  #buildEnvelope<T>(contract: Contract<T>, data: T, spoken: Partial<EnvelopeFields<T>>): Envelope {
     checkArgument('say', 'contract', contract, aContract);
     checkArgument('say', 'spoken', spoken, is.object);
     for (const [key, rule] of HEADERS) checkArgument('say', key, spoken[key], rule);
@@ -167,7 +167,7 @@ export class HostCalls {
     return envelope;
   }
 
-  #ended(): SkeinError | null {
+  #terminalError(): SkeinError | null {
     return this.#failure ?? (this.#isClosed ? new ClosedError(`${this.#address} is closed`) : null);
   }
 }
@@ -178,7 +178,7 @@ function withoutUndefined<T extends object>(headers: T): T {
     : headers;
 }
 
-function errorOf(what: string, { reason, detail }: Refusal): SkeinError {
+function refusalError(what: string, { reason, detail }: Refusal): SkeinError {
   const message = `${what} was rejected (${reason}): ${detail}`;
   if (reason === 'invalid') return new InvalidDataError(message);
   return reason === 'overloaded' || reason === 'unavailable'

@@ -16,12 +16,12 @@ import { socketHome } from '../runtime/embedded/places.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 
-const HOST_ANSWERS_MS = 5000;
+const COMMAND_TIMEOUT_MS = 5000;
 
 /** The handlers of a host's command socket, by command name. */
 export type HostCommands = Readonly<Record<string, (request: ControlRequest) => Promise<ControlAnswer>>>;
 
-function socketOf(store: string, directory: string = socketHome()): string {
+function socketPath(store: string, directory: string = socketHome()): string {
   return join(directory, `${createHash('sha256').update(realpathSync(store)).digest('hex').slice(0, 16)}.sock`);
 }
 
@@ -29,27 +29,27 @@ function socketOf(store: string, directory: string = socketHome()): string {
  * The file in which a running host records its socket directory. The default directory depends on environment variables, which
  * MCP clients, cron and ssh do not pass on.
  */
-function pointerOf(store: string): string {
+function socketPointerPath(store: string): string {
   return join(dirname(store), 'socket-directory');
 }
 
-function servedSocketOf(store: string): string {
+function findServedSocket(store: string): string {
   try {
-    const socket = socketOf(store, readFileSync(pointerOf(store), 'utf8'));
-    return lstatSync(socket).uid === process.getuid?.() ? socket : socketOf(store);
+    const socket = socketPath(store, readFileSync(socketPointerPath(store), 'utf8'));
+    return lstatSync(socket).uid === process.getuid?.() ? socket : socketPath(store);
   } catch {
-    return socketOf(store);
+    return socketPath(store);
   }
 }
 
 export async function serveCommands(store: string, commands: HostCommands): Promise<ControlServer> {
-  const server = await serveControl(socketOf(store), async (request) => {
+  const server = await serveControl(socketPath(store), async (request) => {
     const command = Object.hasOwn(commands, request.verb) ? commands[request.verb] : undefined;
     if (command !== undefined) return command(request);
     return { ok: false, detail: `unknown command ${request.verb}: this host supports ${Object.keys(commands).join(', ')}` };
   });
   try {
-    writeFileSync(pointerOf(store), dirname(server.path), { mode: 0o600 });
+    writeFileSync(socketPointerPath(store), dirname(server.path), { mode: 0o600 });
   } catch {
     // On a full disk, commands with the same environment still find the socket.
   }
@@ -57,7 +57,7 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
     path: server.path,
     async close() {
       await server.close();
-      rmSync(pointerOf(store), { force: true });
+      rmSync(socketPointerPath(store), { force: true });
     },
   };
 }
@@ -66,9 +66,9 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
 export async function askHost(
   store: string,
   request: ControlRequest,
-  timeoutMs: number = HOST_ANSWERS_MS,
+  timeoutMs: number = COMMAND_TIMEOUT_MS,
 ): Promise<ControlAnswer | string> {
-  return existsSync(store) ? callControl(servedSocketOf(store), request, timeoutMs) : 'does not exist';
+  return existsSync(store) ? callControl(findServedSocket(store), request, timeoutMs) : 'does not exist';
 }
 
 export interface StoredChange {

@@ -14,7 +14,7 @@ import type {
   Register,
   StoredRecord,
 } from '../core/ports/index.ts';
-import type { Contract, Envelope, Spoken } from '../core/protocol/index.ts';
+import type { Contract, Envelope, EnvelopeFields } from '../core/protocol/index.ts';
 import type { ErasableStore } from '../runtime/embedded/store/erasable.ts';
 import type { Member } from './membership.ts';
 
@@ -26,15 +26,15 @@ export interface OpenHost {
    * Sends a message to an actor of this host. Resolves with the actor's reply once the message is durably handled. Retries while the
    * host is overloaded or reloading, and rejects with the reason if the message is rejected.
    */
-  say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
+  say<T>(contract: Contract<T>, data: T, spoken?: Partial<EnvelopeFields<T>>): Promise<Json>;
   /** Offers a complete envelope once, without retries. `acknowledge` is called when it is durably handled or rejected. */
   deliver(envelope: Envelope, acknowledge?: Acknowledge): Delivered;
   /** Queries an actor once the state behind its answer is durable. The actor `host` reports on the host. Rejects if the host has failed. */
-  ask(room: string, question: unknown): Promise<unknown>;
+  ask(actor: string, question: unknown): Promise<unknown>;
   /** Searches committed records. The first call builds the index. */
   find(request: QueryRequest): Promise<QueryAnswer>;
   /** Reads durable records of one of an actor's tables, cold or not, by key or key range. Rejects if the query is invalid or the host is closed. */
-  read(room: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
+  read(actor: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
   /** The message bus that this host is attached to. */
   readonly bus: Bus & Membership;
   /** The coordination store of the realm, or `null` for a host without peers. */
@@ -48,7 +48,7 @@ export interface OpenHost {
   /** The alerts that are firing now. */
   readonly alerts: readonly Alert[];
   /** @internal Passes requests of running activities to their actor, and resolves once they are durably handled. */
-  readonly submit?: (room: string, requests: readonly LocalRequest[]) => Promise<unknown>;
+  readonly submit?: (actor: string, requests: readonly LocalRequest[]) => Promise<unknown>;
   /** @internal Gives access to the host's store for erasing a user's data. */
   readonly erasable?: () => Promise<ErasableStore>;
   /** @internal Raises the alert for a failing store. */

@@ -3,11 +3,11 @@ import type { RefusedInput } from '../core/host/index.ts';
 import type { StoreError } from '../core/ports/store.ts';
 import type { Alert } from '../core/governance/index.ts';
 import type { GateRule } from '../core/host/index.ts';
-import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../core/kernel/index.ts';
-import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Room, Store, Telemetry } from '../core/ports/index.ts';
+import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../core/kernel/index.ts';
+import type { Bus, Gate, Membership, NatsPlace, Permit, RecordWrite, Actor, Store, Telemetry } from '../core/ports/index.ts';
 import { aContract, type Contract, type Envelope, type Refusal } from '../core/protocol/index.ts';
 import type { ActivitiesOptions, HaltRegister, MachineBus, SqliteStore } from '../runtime/embedded/index.ts';
-import { aRetention, type Retention } from '../runtime/embedded/store/retention.ts';
+import { retentionRule, type Retention } from '../runtime/embedded/store/retention.ts';
 import type { HostBackend } from './host-backend.ts';
 import type { HostCommands } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
@@ -19,7 +19,7 @@ export interface HostOptions {
   /** Name of the host, unique in its realm. The host id is derived from it; a name of 12 hexadecimal digits is used as the id. */
   readonly name: string;
   /** Factories of the host's actors. They are called again each time the host loads or reloads its state. */
-  readonly rooms: readonly (() => Room)[];
+  readonly rooms: readonly (() => Actor)[];
   /**
    * State directory, shared by the hosts of one machine: usually `<repository>/.skein`. Default: a temporary directory that `close`
    * removes.
@@ -176,7 +176,7 @@ const RULES: OptionRules<HostOptions> = {
   activityScopes: is.listOf(is.string),
   permit: is.function,
   idempotencyKeysMax: is.integer(1),
-  retention: aRetention,
+  retention: retentionRule,
   waitsForSpace: is.boolean,
   onStoreFailed: is.function,
   telemetry: is.rule('an object with a method measure()', (value) => typeof (value as Partial<Telemetry>).measure === 'function'),
@@ -215,7 +215,7 @@ export function withoutNulls<T>(options: T, except: readonly string[] = []): T {
     try {
       return (options as Record<string, unknown>)[key];
     } catch (cause) {
-      throw new InvalidOptionError(`the option "${key}" cannot be read (${messageOf(cause)})`, { cause });
+      throw new InvalidOptionError(`the option "${key}" cannot be read (${errorMessage(cause)})`, { cause });
     }
   };
   const entries = keys.map((key) => [key, read(key)] as const);

@@ -1,7 +1,7 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
 export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.ts';
 export type { Left } from './residence.ts';
-export { type KeptRecords, openKeptRecords } from './kept-records.ts';
+export { type SurfaceRecords, openSurfaceRecords } from './kept-records.ts';
 export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { displayName, hostAddress, hostId, storedName } from './host-address.ts';
 export {
@@ -20,7 +20,7 @@ export {
   type ActivationReport,
   compareWithEngine,
   COVERAGE_MIN,
-  decidedCase,
+  findDecidedCase,
   explainCases,
   type PolicyExplanation,
   loadPolicy,
@@ -28,38 +28,38 @@ export {
   openGate,
   policyFiles,
   policyState,
-  reviewersInForce,
+  activeReviewers,
   type PolicyState,
   rollbackPolicy,
   shadowPolicy,
   type ShadowReport,
   testPolicy,
   type TestReport,
-  gateInForce,
-  policyOnRecord,
+  openActiveGate,
+  activePolicyReference,
 } from './policy/policy.ts';
 export { acceptCapability, type CapabilityFile, grantCapability } from './policy/capabilities.ts';
 export { type PolicyCase, readCases } from './policy/cases.ts';
-export { locateHome, meshPlace } from './home-location.ts';
+export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
-export { changedAllowances, NOTHING_SAID, raisedLimits, usualAllowances } from './default-limits.ts';
-export { deadLettersOf, settleLetter } from './dead-letters.ts';
+export { mergeAllowances, NO_ALLOWANCES, raisedLimits, defaultAllowances } from './default-limits.ts';
+export { readDeadLetters, retryOrDropLetter } from './dead-letters.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
 export { failure, ProblemError, refuse, unwrap } from './problem.ts';
 export { forgetLedger } from './witness.ts';
 export { commitOnce } from './new-store.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';
-export { healthOf, type HostHealth, listHosts, type StoredHost } from './home-hosts.ts';
+export { fetchHostHealth, type HostHealth, listHosts, type StoredHost } from './home-hosts.ts';
 export type { HostBackend } from './host-backend.ts';
 export { askHost, changeStored, type HostCommands, serveCommands } from './host-commands.ts';
 export { schemaLibrary } from '../runtime/embedded/checking.ts';
 export { listen } from '../runtime/embedded/health-server.ts';
 export { createGuardedServer, type GuardOptions, isLoopback } from '../runtime/embedded/http-guard.ts';
 export { readStore } from '../runtime/embedded/store/reading.ts';
-export { makeHome } from '../runtime/embedded/home.ts';
-export { isAlive, type ProcessIdentity, identityOf } from '../runtime/embedded/process-identity.ts';
+export { createStateDirectory } from '../runtime/embedded/home.ts';
+export { isAlive, type ProcessIdentity, readProcessIdentity } from '../runtime/embedded/process-identity.ts';
 export { ALERT_RULES, prometheusRules, RUNBOOK } from '../core/governance/alerts.ts';
 export { drill } from './halt/drill.ts';
 export { loadRestriction, type Vocabulary } from './policy/restriction.ts';
@@ -67,7 +67,7 @@ export { guarded, warn } from './callbacks.ts';
 export { withoutNulls } from './host-options.ts';
 export { NewerPolicyFormatError, PolicyFiles } from './policy/state.ts';
 export { type RecordedDecision, readDecisions, decisionsAmong } from './host-decisions.ts';
-export { type OrderRecord, changeOperators, onBehalfOf, resumeHalt, rowOf, freezesOf, operatorsOf } from './halt/orders.ts';
+export { type OrderRecord, changeOperators, onBehalfOf, resumeHalt, toHaltRow, findFreezes, buildOperatorsReport } from './halt/orders.ts';
 export { CLUSTER_NODE } from './halt/automatic-halts.ts';
 export { activeTrace, type Attributes, failWith, isTracing, type Span, startSpan } from './tracing/spans.ts';
 export { startTraceExport } from './tracing/export.ts';

@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, onTestFinished, test } from 'vitest';
-import { openKeptRecords } from './kept-records.ts';
+import { openSurfaceRecords } from './kept-records.ts';
 
 test('records of a newer version are refused and kept', async () => {
   const top = mkdtempSync(join(tmpdir(), 'skein-kept-'));
   onTestFinished(() => rmSync(top, { recursive: true }));
-  const { value: kept } = await openKeptRecords(top, 'a2a');
+  const { value: kept } = await openSurfaceRecords(top, 'a2a');
   await kept.put('task', 7);
   await kept.close();
   const setVersion = (version) => {
@@ -18,9 +18,9 @@ test('records of a newer version are refused and kept', async () => {
     database.close();
   };
   setVersion(2);
-  expect((await openKeptRecords(top, 'a2a')).problem.what).toContain('newer Skein (format 2');
+  expect((await openSurfaceRecords(top, 'a2a')).problem.what).toContain('newer Skein (format 2');
   setVersion(1);
-  const { value: again } = await openKeptRecords(top, 'a2a');
+  const { value: again } = await openSurfaceRecords(top, 'a2a');
   expect([...again.before]).toEqual([['task', 7]]);
   await again.close();
 });

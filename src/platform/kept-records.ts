@@ -12,7 +12,7 @@ import type { Outcome } from './types.ts';
 
 const RECORD_VERSION = 1;
 
-export interface KeptRecords {
+export interface SurfaceRecords {
   /** The records by key, as they were when the store was opened. */
   readonly before: ReadonlyMap<string, Json>;
   /** Writes a record, or deletes it if `value` is null. Rejects with `StoreError` if the commit fails. */
@@ -21,7 +21,7 @@ export interface KeptRecords {
 }
 
 /** Opens the records of the surface `name`, such as `a2a`. They are stored among the hosts' stores, so backups include them. */
-export async function openKeptRecords(repository: string, name: string): Promise<Outcome<KeptRecords>> {
+export async function openSurfaceRecords(repository: string, name: string): Promise<Outcome<SurfaceRecords>> {
   const host = sha256Hex(name).slice(0, 12);
   const path = join(repository, '.skein', 'hosts', host, 'store.db');
   const store = new SqliteStore({ path, realm: 'default', host, erases: true });

@@ -21,8 +21,8 @@ import {
 } from '../runtime/embedded/index.ts';
 import { openHome } from './halt/halts.ts';
 
-const TENDED_MS = 60 * 60 * 1000;
-const SAID: readonly ContractKind[] = ['intent', 'event', 'state'];
+const RENEWAL_INTERVAL_MS = 60 * 60 * 1000;
+const DEFAULT_KINDS: readonly ContractKind[] = ['intent', 'event', 'state'];
 
 export interface MemberOptions {
   readonly realm: string;
@@ -47,13 +47,13 @@ export interface MemberOptions {
 type MemberBus = Bus & Membership & Pick<MachineBus, 'verify' | 'certify' | 'close'>;
 
 /** What the hosts of a realm share, on one machine or over NATS: a coordination store (`register`) and a bus. */
-interface Ground {
+interface RealmTransport {
   readonly register: SharedRegister;
   readonly openBus: (options: Omit<MachineBusOptions, 'register'>) => Promise<MemberBus>;
   readonly leave: () => unknown;
 }
 
-interface Spoken {
+interface AgentCertificate {
   readonly certificate: Uint8Array;
   readonly kinds: readonly ContractKind[];
   readonly since: number;
@@ -67,15 +67,15 @@ export class Member {
   readonly #keys: Keys;
   readonly #leave: () => unknown;
   readonly #clock: Clock;
-  readonly #agents: Map<string, Spoken>;
-  readonly #tending: NodeJS.Timeout;
+  readonly #agents: Map<string, AgentCertificate>;
+  readonly #renewalTimer: NodeJS.Timeout;
 
   private constructor(
     parts: Pick<Member, 'register' | 'members' | 'bus'>,
     leave: () => unknown,
     keys: Keys,
     clock: Clock,
-    agents: Map<string, Spoken>,
+    agents: Map<string, AgentCertificate>,
   ) {
     this.#leave = leave;
     ({ register: this.register, members: this.members, bus: this.bus } = parts);
@@ -83,8 +83,8 @@ export class Member {
     this.#clock = clock;
     this.#agents = agents;
     // A busy coordination store is retried in an hour, well before expiry.
-    this.#tending = setInterval(() => void this.tend().catch(() => {}), TENDED_MS);
-    this.#tending.unref();
+    this.#renewalTimer = setInterval(() => void this.tend().catch(() => {}), RENEWAL_INTERVAL_MS);
+    this.#renewalTimer.unref();
   }
 
   static async join(options: MemberOptions): Promise<Member> {
@@ -94,23 +94,23 @@ export class Member {
     // Over NATS, a separate realm key admits hosts, so a machine that has it can join but cannot act as an operator.
     const operator =
       nats === null ? openHome({ home, operatorSeed: join(home, 'operator.seed') }) : openOperator(join(home, 'realm.seed'));
-    const ground = nats === null ? ofHome(home, realm) : await overNats(nats, { realm, host, operator, crypto });
-    const { register } = ground;
+    const transport = nats === null ? localTransport(home, realm) : await natsTransport(nats, { realm, host, operator, crypto });
+    const { register } = transport;
     const members = new Members({ register, operator, crypto, now });
     const keys = openKeys({ directory, host: `host:${realm}/${host}`, ring: members.ring, crypto });
     const leave = async (): Promise<void> => {
       members.close();
       keys.close();
       register.close();
-      await ground.leave();
+      await transport.leave();
     };
-    const agents = new Map<string, Spoken>();
+    const agents = new Map<string, AgentCertificate>();
     try {
       await members.refresh();
       await members.admit(keys.host, keys.signer(keys.host, now()));
       const known = catalogue();
       for (const contract of contracts) known.add(contract);
-      const bus = await ground.openBus({
+      const bus = await transport.openBus({
         now,
         identity: {
           realm,
@@ -139,7 +139,7 @@ export class Member {
   /**
    * Admits an agent to the realm, and announces a certificate, signed by the agent's key, that lets this host send its messages.
    */
-  async speakFor(agent: string, kinds: readonly ContractKind[] = SAID): Promise<void> {
+  async speakFor(agent: string, kinds: readonly ContractKind[] = DEFAULT_KINDS): Promise<void> {
     await this.members.admit(agent, this.#keys.signer(agent, this.#clock.now()));
     this.#certify(agent, kinds);
     this.bus.certify();
@@ -164,7 +164,7 @@ export class Member {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#tending);
+    clearInterval(this.#renewalTimer);
     await this.bus.close();
     await this.#leave();
   }
@@ -176,23 +176,23 @@ export class Member {
   }
 }
 
-function ofHome(home: string, realm: string): Ground {
+function localTransport(home: string, realm: string): RealmTransport {
   const register = new SqliteRegister({ path: join(home, 'register.db'), realm });
   return { register, openBus: (options) => MachineBus.open({ ...options, register }), leave: () => {} };
 }
 
-interface Self extends Pick<MemberOptions, 'realm' | 'host'> {
+interface HostIdentity extends Pick<MemberOptions, 'realm' | 'host'> {
   readonly operator: Operator;
   readonly crypto: Crypto;
 }
 
-async function overNats(place: string | NatsPlace, { operator, ...self }: Self): Promise<Ground> {
+async function natsTransport(place: string | NatsPlace, { operator, ...self }: HostIdentity): Promise<RealmTransport> {
   const { NatsClient, NatsLines, NatsRegister } = await import('../runtime/nats/index.ts');
   const client = await NatsClient.open(place);
   const { secret, publicKey: owner } = operator;
   try {
     const register = await NatsRegister.open({ ...self, client, secret, owner });
-    const openBus: Ground['openBus'] = async (options) =>
+    const openBus: RealmTransport['openBus'] = async (options) =>
       new PeerBus({ ...options, lines: await NatsLines.open({ ...self, client, secret }) });
     return { register, openBus, leave: () => client.close() };
   } catch (error) {

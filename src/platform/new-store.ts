@@ -5,14 +5,14 @@ import type { SqliteStoreOptions } from '../runtime/embedded/index.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 
 /**
- * Commits `writes` together with a ledger entry whose body is `says`. The precondition `still` is checked once the store is
+ * Commits `writes` together with a ledger entry whose body is `entryBody`. The precondition `precondition` is checked once the store is
  * locked; if it fails, nothing is committed and the result is false. Rejects with `StoreError`, for example `busy`.
  */
 export async function commitOnce(
   options: SqliteStoreOptions,
   writes: readonly RecordWrite[],
-  says: Json,
-  still: () => boolean = () => true,
+  entryBody: Json,
+  precondition: () => boolean = () => true,
 ): Promise<boolean> {
   const store = new SqliteStore(options);
   const incarnation = await new Promise<number>((resolve, reject) =>
@@ -20,8 +20,8 @@ export async function commitOnce(
   );
   // Use the highest id of this incarnation, which a host never generates.
   const id = `${options.host}${incarnation.toString(16).padStart(8, '0')}${'f'.repeat(12)}` as Id;
-  const entries = [{ kind: 'config' as const, id, causation: null, time: Date.now(), body: canonicalJson(says) }];
-  const commits = still();
+  const entries = [{ kind: 'config' as const, id, causation: null, time: Date.now(), body: canonicalJson(entryBody) }];
+  const commits = precondition();
   if (commits)
     await new Promise<void>((resolve, reject) =>
       store.commit({ sequence: 1, writes, entries }, (error) => (error === null ? resolve() : reject(error))),

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterAll, expect, it } from 'vitest';
 import type { host as own } from '../core/contracts/index.ts';
-import type { Effects, Room, RoomInput } from '../core/ports/index.ts';
+import type { Effects, Actor, ActorInput } from '../core/ports/index.ts';
 import { defineContract, type Envelope, makeEnvelope } from '../core/protocol/index.ts';
 import { Type } from 'typebox';
 import { openHost, type OpenHost } from './open-host.ts';
@@ -13,14 +13,14 @@ import { openHost, type OpenHost } from './open-host.ts';
 const Keep = defineContract('shelf.intent.keep.v1', Type.Object({ what: Type.Unknown() }));
 const Pass = defineContract('shelf.intent.pass.v1', Type.Object({ to: Type.String(), length: Type.Integer() }));
 
-class Shelf implements Room {
+class Shelf implements Actor {
   readonly name = 'shelf';
   readonly recordVersion = 1;
   readonly contracts = [Keep, Pass];
 
   load(): void {}
 
-  handle(input: RoomInput, _: unknown, out: Effects): void {
+  handle(input: ActorInput, _: unknown, out: Effects): void {
     if (input.kind !== 'message') return;
     const { type, data } = input.envelope;
     if (type === Keep.type) return out.answer('kept');

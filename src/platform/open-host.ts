@@ -13,9 +13,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as soon } from 'node:timers';
 import { FLOOD, Host, registerDirectory, ruleGate } from '../core/host/index.ts';
-import { HOST_ROOM } from '../core/contracts/host.ts';
+import { HOST_ACTOR } from '../core/contracts/host.ts';
 import { system } from '../core/contracts/index.ts';
-import { checkArgument, describeValue, is, type Json, messageOf, SkeinError, StorageError } from '../core/kernel/index.ts';
+import { checkArgument, describeValue, is, type Json, errorMessage, SkeinError, StorageError } from '../core/kernel/index.ts';
 import type {
   Bus,
   Gate,
@@ -29,7 +29,7 @@ import type {
   StoredWrite,
   Telemetry,
 } from '../core/ports/index.ts';
-import { checking, type Contract, findUnsayable, isToken, subjectOf } from '../core/protocol/index.ts';
+import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
 import { makePrivate } from '../runtime/embedded/home.ts';
 import {
   committedAt,
@@ -41,44 +41,44 @@ import {
   HaltRecordError,
   HaltRegister,
   inProcessBus,
-  makeHome,
-  masterOf,
+  createStateDirectory,
+  deriveMasterKey,
   Metrics,
   type Operator,
   PeerBus,
   PolicyFiles,
-  readBurial,
+  readDeadLetterEntry,
   readStore,
   SealedStore,
   SegmentKeys,
-  type SegmentOf,
+  type SegmentResolver,
   SqliteQuery,
   SqliteStore,
-  unsealed,
-  witnessOf,
+  decryptSegmentRecords,
+  witnessPath,
 } from '../runtime/embedded/index.ts';
 import { isEncrypted } from '../runtime/embedded/store/encryption.ts';
 import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
 import { hostPruner, keepExpiring } from '../runtime/embedded/store/retention.ts';
 import { hostId } from './host-address.ts';
 import { AutomaticHalts } from './halt/automatic-halts.ts';
-import { openHome, silentHosts } from './halt/halts.ts';
+import { openHome, countSilentHosts } from './halt/halts.ts';
 import { HostHalts, ownScopes } from './halt/host-halts.ts';
 import { Member } from './membership.ts';
-import { letterCommands } from './dead-letters.ts';
+import { deadLetterCommands } from './dead-letters.ts';
 import { guarded, warn } from './callbacks.ts';
 import { anEnvelope, HostCalls } from './host-calls.ts';
 import { type HostCommands, serveCommands } from './host-commands.ts';
 import { checkedHostOptions, type HostOptions, type HostPlan, type HostRule } from './host-options.ts';
-import { gateInForce } from './policy/gate.ts';
+import { openActiveGate } from './policy/gate.ts';
 import type { Problem } from './types.ts';
 import type { OpenHost } from './host-handle.ts';
-import { Residence } from './residence.ts';
+import { AgentOwnership } from './residence.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');
 const REMOTE_COMMIT_MS = 250; // the lowest latency target on a remote backend; contracts assume a local disk
-const FULL_MS = 1; // how long delivery pauses when the inbox is full; the host has work meanwhile
+const INBOX_FULL_RETRY_MS = 1; // how long delivery pauses when the inbox is full; the host has work meanwhile
 
 export type { HostOptions, HostPlan, HostRule, OpenHost };
 
@@ -90,7 +90,7 @@ export function allHosts(realm: string): string {
     realm,
     is.rule('1 to 64 letters, digits, _ or -', (value) => typeof value === 'string' && isToken(value)),
   );
-  return subjectOf(realm, 'group', 'hosts');
+  return formatSubject(realm, 'group', 'hosts');
 }
 
 /** A host cannot open because of its options or its state directory. The message states the cause and the fix. */
@@ -105,10 +105,10 @@ export class CannotStart extends SkeinError {
   }
 }
 
-const segmentOf: SegmentOf = (room, table) => `${room} ${table}`;
+const tableSegment: SegmentResolver = (actor, table) => `${actor} ${table}`;
 
 /** Returns the store's encryption keys, or null without a passphrase. Throws `StoreError` if the passphrase is wrong. */
-function keysOf(passphrase: string | undefined, directory: string, id: string): SegmentKeys | null {
+function openEncryptionKeys(passphrase: string | undefined, directory: string, id: string): SegmentKeys | null {
   const path = join(directory, 'store.keys');
   const isSealed = existsSync(path);
   if (passphrase === undefined) {
@@ -119,7 +119,7 @@ function keysOf(passphrase: string | undefined, directory: string, id: string): 
     throw new CannotStart(
       `the data in ${directory} is not encrypted: only a new host can have a passphrase, so use another name`,
     );
-  const keys = new SegmentKeys({ path, master: masterOf(passphrase, `host ${id}`) });
+  const keys = new SegmentKeys({ path, master: deriveMasterKey(passphrase, `host ${id}`) });
   if (!isSealed) keys.rotate('ledger'); // the first key creates the file, which marks the store as encrypted
   return keys;
 }
@@ -153,34 +153,34 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
   const onAlert = guarded(`onAlert of ${owner}`, plan.onAlert);
   const onFailed = guarded(`onFailed of ${owner}`, plan.onFailed ?? ((error) => warn(`${owner} has stopped: ${error.message}`)));
   const metrics = plan.telemetry instanceof Metrics ? plan.telemetry : new Metrics();
-  const telemetry = metrics === plan.telemetry ? metrics : both(metrics, plan.telemetry, owner);
-  const opened: (() => unknown)[] = [];
+  const telemetry = metrics === plan.telemetry ? metrics : teeTelemetry(metrics, plan.telemetry, owner);
+  const cleanups: (() => unknown)[] = [];
   const closeAll = async (): Promise<void> => {
-    for (const close of opened.splice(0).toReversed()) await close();
+    for (const close of cleanups.splice(0).toReversed()) await close();
   };
   try {
-    checking(); // loads the schema validator now, so that the first message does not wait for it
+    validatorLibrary(); // loads the schema validator now, so that the first message does not wait for it
     if (plan.nats !== undefined && (plan.home === undefined || plan.peers === 'none' || plan.bus !== undefined))
       throw new CannotStart(
         '`nats` requires `home`, whose `realm.seed` authenticates the hosts, and cannot be combined with `bus` or `peers: none`',
       );
     const home = plan.home ?? mkdtempSync(join(tmpdir(), 'skein-host-'));
-    if (plan.home === undefined) opened.push(() => rmSync(home, { recursive: true, force: true }));
+    if (plan.home === undefined) cleanups.push(() => rmSync(home, { recursive: true, force: true }));
     const id = hostId(realm, name);
     const address = `host:${realm}/${id}`;
     const directory = plan.directory ?? join(home, 'hosts', id);
-    if (plan.home !== undefined) makeHome(home);
+    if (plan.home !== undefined) createStateDirectory(home);
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     if (plan.directory === undefined) makePrivate(directory);
     const path = join(directory, 'store.db');
-    const keys = keysOf(plan.passphrase, directory, id);
-    const seal = plan.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, segmentOf)));
+    const keys = openEncryptionKeys(plan.passphrase, directory, id);
+    const seal = plan.seal ?? ((file: SqliteStore): Store => (keys === null ? file : new SealedStore(file, keys, tableSegment)));
     const isJournaled = plan.unjournaled !== true && keys === null;
     const { backend } = plan;
     const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
     // The state directory's witness, which countersigns ledgers, covers a host in a custom directory only if it has a label.
-    const isFound = plan.home !== undefined && (plan.directory === undefined || plan.label !== undefined);
-    const witness = !isFound ? {} : { witness: { path: witnessOf(home), name: plan.label ?? `host/${realm}/${name}` } };
+    const isWitnessed = plan.home !== undefined && (plan.directory === undefined || plan.label !== undefined);
+    const witness = !isWitnessed ? {} : { witness: { path: witnessPath(home), name: plan.label ?? `host/${realm}/${name}` } };
     const journaling = isJournaled ? ({ journal: plan.record === true ? 'full' : 'contracts' } as const) : null;
     const store =
       backend?.store({ realm, host: id, name, ...journaling }) ??
@@ -193,11 +193,11 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         ...(plan.sharedThread === true ? { sharedThread: true } : {}),
         ...(plan.digestsSent === true ? { digestsSent: true } : {}),
       });
-    const keyHolder = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
+    const openOperatorKey = (): Operator => openHome({ home, operatorSeed: join(home, 'operator.seed') });
     // Create the record with this directory's key as its authority, so that a rule can halt before any operator has done so.
-    const halts = plan.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: keyHolder().alone });
-    if (plan.halts === undefined) opened.push(() => halts.close());
-    const rules = new AutomaticHalts({ register: halts, operator: keyHolder, scope: plan.scopes?.[0] ?? `host/${id}` });
+    const halts = plan.halts ?? new HaltRegister({ path: join(home, 'halt.db'), authority: openOperatorKey().alone });
+    if (plan.halts === undefined) cleanups.push(() => halts.close());
+    const rules = new AutomaticHalts({ register: halts, operator: openOperatorKey, scope: plan.scopes?.[0] ?? `host/${id}` });
     const peers = plan.peers ?? (plan.home === undefined || plan.bus !== undefined ? 'none' : 'machine');
     const contracts = (): Contract[] => [...rooms.flatMap((make) => make().contracts), ...(plan.contracts ?? [])];
     let incarnation = 0;
@@ -222,22 +222,22 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
             onUndelivered,
             incarnation: () => incarnation,
           });
-    if (member !== null) opened.push(() => member.close());
+    if (member !== null) cleanups.push(() => member.close());
     const shared = plan.bus ?? member?.bus;
     const base = shared ?? inProcessBus({ now: () => clock.now(), onUndelivered });
     const bus = plan.overlay?.wrap(base) ?? base;
     const index = new LazyIndex(() => {
       const { records } = readStore(path);
-      return keys === null ? records : unsealed(records, keys, segmentOf);
+      return keys === null ? records : decryptSegmentRecords(records, keys, tableSegment);
     });
-    opened.push(() => index.close());
+    cleanups.push(() => index.close());
     const halt = haltPort({ register: halts, clock });
     const scopes = [...ownScopes(realm, name, plan.label), ...(plan.scopes ?? [])];
     const hostHalts = new HostHalts();
-    const places = member === null ? null : registerDirectory(member.register);
-    halt.onRecord(() => void soon(() => rules.look()));
+    const agentDirectory = member === null ? null : registerDirectory(member.register);
+    halt.onRecord(() => void soon(() => rules.checkNewOrders()));
     const isSecret = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
-    const gate = gateOf(plan, new PolicyFiles(home, !isSecret), address, contracts, rules.observe);
+    const gate = buildGate(plan, new PolicyFiles(home, !isSecret), address, contracts, rules.observe);
     let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
     const host: Host = new Host({
       realm,
@@ -247,7 +247,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       ...(isJournaled ? { journal: store } : {}),
       clock,
       bus,
-      ...(places === null ? {} : { directory: places }),
+      ...(agentDirectory === null ? {} : { directory: agentDirectory }),
       activities: embeddedActivities({
         table: {},
         now: () => clock.now(),
@@ -262,17 +262,17 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       // Lets the host check a dead letter against its ledger entry. Encrypted stores are tamper-proof, and their entries are
       // unreadable here.
       ...(keys === null && plan.seal === undefined && backend === undefined
-        ? { witnessed: (letter) => readBurial(path, letter) as Json }
+        ? { witnessed: (letter) => readDeadLetterEntry(path, letter) as Json }
         : {}),
       scopes,
       // The bus verifies messages that arrived in a frame. Local messages get the same limits, except for the total size.
       verify: (envelope, again) =>
         (shared === undefined || calls.isLocal(envelope) || plan.overlay?.carries(envelope) === true
-          ? findUnsayable(envelope)
+          ? findEncodingProblem(envelope)
           : shared.verify(envelope, again)) ??
         plan.screen?.(envelope) ??
         null,
-      permit: permitOf(plan),
+      permit: guardedPermit(plan),
       ...(plan.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: plan.idempotencyKeysMax }),
       flood: FLOOD,
       secret: randomBytes(16).toString('hex'),
@@ -294,27 +294,27 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     });
     const calls: HostCalls = new HostCalls(host, address, () => clock.now());
     await new Promise<void>((resolve, reject) => host.open((error) => (error === null ? resolve() : reject(error))));
-    rules.look(); // checks the orders that were written while no host ran
-    opened.push(() => new Promise<void>((resolve) => host.close(resolve)));
+    rules.checkNewOrders(); // checks the orders that were written while no host ran
+    cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
     ({ incarnation } = host);
     giveUp = (envelope, refusal) => host.undelivered(envelope, refusal);
     member?.members.follow((fact) => host.learnKey(fact));
     const actors = rooms.map((make) => make().name);
-    const anActor = is.oneOf(HOST_ROOM, ...actors);
-    const withActor = <T>(method: string, room: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
+    const anActor = is.oneOf(HOST_ACTOR, ...actors);
+    const withActor = <T>(method: string, actor: string, call: Parameters<typeof calls.run<T>>[0]): Promise<T> =>
       calls.run<T>((resolve, reject) => {
-        checkArgument(method, 'room', room, anActor);
+        checkArgument(method, 'room', actor, anActor);
         call(resolve, reject);
       });
     if (plan.halts === undefined) {
       const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(plan.activityScopes ?? [])];
       const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
-      opened.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
+      cleanups.push(hostHalts.watch(host, { ...watched, peers: () => (member?.bus instanceof PeerBus ? member.bus.peers : []) }));
     }
-    const spoken: Pick<OpenHost, 'address' | 'say' | 'ask'> = {
+    const hostApi: Pick<OpenHost, 'address' | 'say' | 'ask'> = {
       address,
       say: (contract, data, more) => calls.say(contract, data, more),
-      ask: (room, question) => withActor('ask', room, (resolve, reject) => host.query(room, question, resolve, reject)),
+      ask: (actor, question) => withActor('ask', actor, (resolve, reject) => host.query(actor, question, resolve, reject)),
     };
     const alerts = new HostAlerts({
       metrics,
@@ -324,7 +324,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       clockAheadMs: () => Math.max(0, clock.now() - Date.now()),
       silent() {
         try {
-          return silentHosts(halts, Date.now());
+          return countSilentHosts(halts, Date.now());
         } catch (error) {
           if (!(error instanceof HaltRecordError)) throw error;
           return 0; // an unreadable halt record already blocks all work, and is reported there
@@ -332,25 +332,25 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       },
       say(alert) {
         onAlert(alert);
-        void spoken.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
+        void hostApi.say(system.AlertEvent, alert, { priority: 0 }).catch(() => {}); // the host has closed in the meantime
       },
     });
-    opened.push(() => alerts.close());
+    cleanups.push(() => alerts.close());
     reportStorageFailure = (error) => alerts.storeFailed(error);
     // With a backend, the host only records prunings. The cluster node plans and performs them.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? plan.retention : undefined);
-    opened.push(() => pruner.close());
+    cleanups.push(() => pruner.close());
     // A cluster node expires the whole policy log, which includes the decisions of partitions that have moved away.
     const decider = backend === undefined ? hostId(realm, name) : undefined;
     if (plan.retention !== undefined)
-      opened.push(
+      cleanups.push(
         keepExpiring('the policy log', plan.retention, (before) => new PolicyFiles(home).expireDecisions(before, decider)),
       );
     if (plan.home !== undefined) {
       // The command socket is optional. If it cannot be created, dead letters can only be retried or dropped once the host is
       // closed.
       const commands: HostCommands = {
-        ...letterCommands(spoken.say),
+        ...deadLetterCommands(hostApi.say),
         ...hostHalts.commands(host),
         ...pruner.commands,
         metrics: async () => ({
@@ -359,48 +359,48 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
           alerts: alerts.firing,
           failure: calls.failure?.message ?? null,
         }),
-        ...plan.commands?.(spoken.say),
+        ...plan.commands?.(hostApi.say),
       };
       const served = backend === undefined ? await serveCommands(path, commands).catch(() => null) : null;
-      opened.push(backend?.serve?.(commands) ?? (() => served?.close()));
+      cleanups.push(backend?.serve?.(commands) ?? (() => served?.close()));
     }
-    const residence = places === null ? null : new Residence(spoken, places);
-    await residence?.lookBack();
-    hear(bus, address, host);
-    opened.push(() => bus.detach(address));
-    opened.push(() => plan.overlay?.close());
+    const residence = agentDirectory === null ? null : new AgentOwnership(hostApi, agentDirectory);
+    await residence?.releaseMovedAgents();
+    attachToBus(bus, address, host);
+    cleanups.push(() => bus.detach(address));
+    cleanups.push(() => plan.overlay?.close());
     bus.join(address, allHosts(realm));
-    const alone = (): Promise<never> =>
+    const rejectNoPeers = (): Promise<never> =>
       Promise.reject(new SkeinError('no-peers', `${address} has no peers, so it cannot adopt or release agents`));
     let closing: Promise<void> | null = null;
     return {
-      ...spoken,
+      ...hostApi,
       deliver(envelope, acknowledge) {
         checkArgument('deliver', 'envelope', envelope, anEnvelope);
         checkArgument('deliver', 'acknowledge', acknowledge, is.optional(is.nullable(is.function)));
         return host.deliver(envelope, acknowledge && guarded(`acknowledge of ${owner}`, acknowledge));
       },
       find: (request) => calls.run((resolve, reject) => void index.find(request).then(resolve, reject)),
-      read: (room, query) => withActor('read', room, (resolve, reject) => host.read(room, query, resolve, reject)),
+      read: (actor, query) => withActor('read', actor, (resolve, reject) => host.read(actor, query, resolve, reject)),
       bus,
       register: member?.register ?? null,
-      directory: places,
+      directory: agentDirectory,
       async adopt(agent, left) {
         checkArgument('adopt', 'agent', agent, anAgent);
         checkArgument('adopt', 'left', left, is.optional(is.nullable(is.object)));
-        return residence?.adopt(agent, left ?? null) ?? alone();
+        return residence?.adopt(agent, left ?? null) ?? rejectNoPeers();
       },
       async release(agent) {
         checkArgument('release', 'agent', agent, anAgent);
         member?.stopSpeakingFor(agent);
-        return residence?.release(agent) ?? alone();
+        return residence?.release(agent) ?? rejectNoPeers();
       },
       get alerts() {
         return alerts.firing;
       },
-      submit: (room, requests) => calls.submit(room, requests),
+      submit: (actor, requests) => calls.submit(actor, requests),
       erasable: async () => backend?.erasable(realm, id) ?? sqliteErasable(path, store as SqliteStore),
-      reportStorageFailure: (error) => reportStorageFailure(new Error(messageOf(error))),
+      reportStorageFailure: (error) => reportStorageFailure(new Error(errorMessage(error))),
       member,
       close() {
         calls.close();
@@ -411,13 +411,13 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     await closeAll();
     const { code } = (error ?? {}) as NodeJS.ErrnoException;
     if (code === 'ENOSPC' || code === 'EDQUOT')
-      throw new StorageError(`${owner} cannot open: ${messageOf(error)}`, { cause: error });
+      throw new StorageError(`${owner} cannot open: ${errorMessage(error)}`, { cause: error });
     throw error;
   }
 }
 
 /** Attaches the host to the bus. While the host is overloaded or reloading, delivery pauses and the message is offered again. */
-function hear(bus: Bus, address: string, host: Host): void {
+function attachToBus(bus: Bus, address: string, host: Host): void {
   let waits = false;
   bus.attach(address, (envelope, _pull, received = envelope) => {
     const delivered = host.deliver(received);
@@ -427,14 +427,14 @@ function hear(bus: Bus, address: string, host: Host): void {
       setTimeout(() => {
         waits = false;
         bus.resume(address);
-      }, FULL_MS);
+      }, INBOX_FULL_RETRY_MS);
     }
     return false;
   });
 }
 
 /** Sends each measurement to the host's own metrics and to the caller's telemetry. */
-function both(own: Telemetry, given: Telemetry | undefined, owner: string): Telemetry {
+function teeTelemetry(own: Telemetry, given: Telemetry | undefined, owner: string): Telemetry {
   if (given === undefined) return own;
   const measure = guarded(`telemetry of ${owner}`, (name: string, value: number) => given.measure(name, value));
   return {
@@ -445,28 +445,28 @@ function both(own: Telemetry, given: Telemetry | undefined, owner: string): Tele
   };
 }
 
-function permitOf({ permit }: HostOptions): Permit {
+function guardedPermit({ permit }: HostOptions): Permit {
   if (permit === undefined) return () => null;
   return (request) => {
     try {
       return permit(request);
     } catch (error) {
-      return { reason: 'denied', detail: `the permit function threw: ${messageOf(error)}` };
+      return { reason: 'denied', detail: `the permit function threw: ${errorMessage(error)}` };
     }
   };
 }
 
 /** The host's policy gate: its own `rules`, combined with the `policy` option or else with the active policy. */
-function gateOf(
+function buildGate(
   { rules = [], policy }: HostOptions,
   files: PolicyFiles,
   address: string,
-  spoken: () => readonly Contract[],
+  contracts: () => readonly Contract[],
   breached: (seen: Observed) => void,
 ): Gate {
   const own = ruleGate(rules.map((rule) => ({ principal: `${address}/*`, verdict: 'allow', reason: 'own-work', ...rule })));
   if (policy !== undefined) return policy === null ? own : policy(own);
-  const opened = gateInForce(files, own, spoken, breached);
+  const opened = openActiveGate(files, own, contracts, breached);
   if (!opened.ok) throw new CannotStart(opened.problem);
   return opened.value;
 }

@@ -14,7 +14,7 @@ export type { Left };
 
 const anAgent = is.matching(/^agent:/, 'an address such as agent:<realm>/<path>');
 
-export class Residence {
+export class AgentOwnership {
   readonly #host: Pick<OpenHost, 'address' | 'say' | 'ask'>;
   readonly #directory: Directory;
 
@@ -36,9 +36,9 @@ export class Residence {
       throw new Error(`${agent} is owned by ${found.host} (epoch ${epoch}): call release() there and pass the result to adopt()`);
     const handled = left?.handled ?? [];
     for (let at = 0; at < handled.length; at += own.HANDLED_MAX) {
-      const some = { agent, since: null, handled: handled.slice(at, at + own.HANDLED_MAX) };
+      const batch = { agent, since: null, handled: handled.slice(at, at + own.HANDLED_MAX) };
       // oxlint-disable-next-line no-await-in-loop -- all of it has to be known before the first message comes
-      await this.#host.say(own.AdoptAgent, some);
+      await this.#host.say(own.AdoptAgent, batch);
     }
     // Accept the agent before updating the directory, so that a sender that finds this host there is not rejected.
     await this.#host.say(own.AdoptAgent, { agent, since: epoch + 1, handled: [] });
@@ -69,7 +69,7 @@ export class Residence {
   }
 
   /** Releases the agents that other hosts adopted while this one was down. Call it before attaching the host to the bus. */
-  async lookBack(): Promise<void> {
+  async releaseMovedAgents(): Promise<void> {
     const answer = await this.#ask({ kind: 'agents' });
     for (const agent of answer.kind === 'agents' ? answer.agents : []) {
       // oxlint-disable-next-line no-await-in-loop -- most have none or a few
@@ -80,7 +80,7 @@ export class Residence {
   }
 
   #ask(question: own.HostQuestion): Promise<own.HostAnswer> {
-    return this.#host.ask(own.HOST_ROOM, question) as Promise<own.HostAnswer>;
+    return this.#host.ask(own.HOST_ACTOR, question) as Promise<own.HostAnswer>;
   }
 
   #find(agent: string): Promise<Placement | null> {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { decideApproval, readApprovals, waitingIn } from '../../src/features/flow/approval-store.ts';
+import { decideApproval, readApprovals, pendingApprovals } from '../../src/features/flow/approval-store.ts';
 import { seededRandom } from '../../src/core/kernel/index.ts';
 import { scaled } from '../seeds.ts';
 
@@ -27,7 +27,7 @@ it(
     const random = seededRandom('fleet-kill');
     const requests = new Map();
     const approve = async (share) => {
-      for (const { id, data } of waitingIn(readApprovals(home).flows)) {
+      for (const { id, data } of pendingApprovals(readApprovals(home).flows)) {
         requests.set(data.n, (requests.get(data.n) ?? new Set()).add(id));
         if (random.chance(share)) expect(await decideApproval(home, id, 'approve')).toMatchObject({ ok: true });
       }

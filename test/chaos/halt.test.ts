@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { Halts } from '../../src/platform/halt/halts.ts';
-import { HaltRegister, openOperator, placesOf } from '../../src/runtime/embedded/index.ts';
+import { HaltRegister, openOperator, repositoryPlaces } from '../../src/runtime/embedded/index.ts';
 import { type Ended, killHard, leftOver, skein, type Skein, until, wardenOf } from '../features/run/process.ts';
 import { repository } from '../features/run/repositories.ts';
 import { scaled } from '../seeds.ts';
@@ -252,7 +252,7 @@ describe.skipIf(!readdirSync('/').includes('proc'))('a halt of a real run (Linux
       ((await said('operators', 'key', path)).document as unknown as { publicKey: string }).publicKey;
     const set = [`risk=${await keyOf(risk)}`, `law=${await keyOf(law)}`, '--needs', '2'];
     expect((await said('operators', 'set', ...set)).code).toBe(0);
-    const halts = new Halts(placesOf(top)); // what `skein resume 1 --limit ...` asks first
+    const halts = new Halts(repositoryPlaces(top)); // what `skein resume 1 --limit ...` asks first
     expect(await halts.refusalToRaise('1', null)).toMatchObject({ next: expect.stringContaining('--key FILE') });
     expect(await halts.refusalToRaise('1', law)).toBeNull();
     expect((await said('halt')).code).toBe(0); // the machine's own key still halts

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openHost, type OpenHost } from '../../src/index.ts';
-import type { Room } from '../../src/core/ports/index.ts';
+import type { Actor } from '../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../runtime/bus/terms.ts';
 import { until } from '../runtime/warden/world.ts';
@@ -67,7 +67,7 @@ async function machine(name: string, ...flags: string[]): Promise<Machine> {
   await new Promise((resolve) => child.stdout.once('data', resolve));
   const effects: number[] = [];
   let fence = 0;
-  const room: Room = {
+  const room: Actor = {
     name: 'pulse',
     recordVersion: 1,
     contracts: [Note],

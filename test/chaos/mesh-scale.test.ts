@@ -4,7 +4,7 @@
  * delays have heavy tails all the time. What is reported is held against the books.
  */
 import { expect, test } from 'vitest';
-import { inTime, MeshWorld, runMesh } from '../../src/features/mesh/simulation/world.ts';
+import { countOnTime, MeshWorld, runMesh } from '../../src/features/mesh/simulation/world.ts';
 import { mesh } from '../../src/core/contracts/index.ts';
 import { type Shape, SHAPE } from '../../src/features/mesh/core/index.ts';
 import { around, saying } from '../features/mesh/planted.ts';
@@ -112,7 +112,7 @@ test.for(SOAK ? SIZES : SIZES.slice(0, 1))(
               name: `${trouble.name}: ${said.status} ${said.recommendation}`,
               share: world.hits(said, WINDOW_MS).hits / phase.invited,
               least: trouble.least,
-              invented: Math.max(0, phase.committed - inTime(books, phase.target, WINDOW_MS + SLACK_MS)),
+              invented: Math.max(0, phase.committed - countOnTime(books, phase.target, WINDOW_MS + SLACK_MS)),
             });
             world.books.clear();
             // Who was isolated for this trouble is not for the next one.

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { haltsOf } from '../../src/features/fleet/monitoring.ts';
+import { describeActiveHalts } from '../../src/features/fleet/monitoring.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { embeddingsServer, opened } from '../features/memory/embeddings-server.ts';
 import { SOAK } from '../seeds.ts';
@@ -35,7 +35,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, embedding', { timeout: 1
     await memory.learn({ text: 'car parked' });
     await until(() => server.requests.length === 1);
     await cluster.skein(['halt', scope, '--reason', 'test', '--home', home]);
-    await until(() => haltsOf(home, ['global', 'host/flow/notes']).length > 0);
+    await until(() => describeActiveHalts(home, ['global', 'host/flow/notes']).length > 0);
     halted.resolve();
     expect(await memory.embed()).toMatchObject({ pending: 1, error: expect.stringMatching(/paused: .* is HALTED/) });
     expect(server.requests).toHaveLength(1);

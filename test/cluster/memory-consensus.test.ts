@@ -2,7 +2,7 @@
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { firstPrimaryOf, questionOf, slotOf } from '../../src/features/memory/core/consensus/group.ts';
+import { initialPrimary, questionKey, slotId } from '../../src/features/memory/core/consensus/group.ts';
 import { readGroup } from '../../src/features/memory/group-file.ts';
 import { connectMemory, openMemory } from '../../src/index.ts';
 import { openOperator } from '../../src/runtime/embedded/index.ts';
@@ -71,8 +71,8 @@ describe.skipIf(!hasNats)('with NATS, a consensus group of processes', { timeout
       const all = await machines(protocol, size, [await NatsServer.start()]);
       const { group, members, skein, vote, kill, recalled } = all;
       await Promise.all(members.map((_, i) => vote(i)));
-      const slot = slotOf(group, questionOf({ subject: 'limit', relation: 'is' }), null);
-      const primary = members.findIndex((card) => card.includes(group.members[firstPrimaryOf(group, slot)].host));
+      const slot = slotId(group, questionKey({ subject: 'limit', relation: 'is' }), null);
+      const primary = members.findIndex((card) => card.includes(group.members[initialPrimary(group, slot)].host));
       const [one, other] = [...members.keys()].filter((i) => i !== primary);
       await kill(primary);
       const winner = await expectOneWinner(all, one, other);

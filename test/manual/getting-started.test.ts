@@ -1,6 +1,6 @@
 /** docs/getting-started.md from the empty directory to the landed commits. */
 import { expect, test } from 'vitest';
-import { report } from '../../src/surfaces/cli/run/report.ts';
+import { runReportLines } from '../../src/surfaces/cli/run/report.ts';
 import { styleFor } from '../../src/surfaces/shared/terminal.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
@@ -16,7 +16,7 @@ test('one task lands, one is rejected, and one is held, approved and landed', as
   const ran = await step('Run the tasks');
   expect(ran.code, ran.stdout).toBe(1);
   const style = styleFor({ isTTY: true, columns: 100, colors: 1 }, { NO_COLOR: '1', LANG: 'C.UTF-8' }, 'linux');
-  const printed = withoutIds(report(JSON.parse(ran.stdout), style).join('\n'));
+  const printed = withoutIds(runReportLines(JSON.parse(ran.stdout), style).join('\n'));
   expect(withoutIds(blockOf(page, { heading: 'Read the result' }).text).filter((line) => !printed.includes(line))).toEqual([]);
   expect(project.read('skein-demo/math.mjs')).toContain('a - b');
   expect(project.read('skein-demo/.skein/runs/1/report.html')).toContain('Simplify double()');

@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as deprecated from '../../src/deprecated.ts';
 import * as skein from '../../src/index.ts';
-import { getField, InvariantError, messageOf, seededRandom } from '../../src/core/kernel/index.ts';
+import { getField, InvariantError, errorMessage, seededRandom } from '../../src/core/kernel/index.ts';
 import { argumentsOf, HOSTILE, mutationsOf } from './hostile.ts';
 import { Anything, FUNCTIONS, INERT_CALL, Note, OMITTED, OPENERS, UNKNOWN_CALL } from './subjects.ts';
 
@@ -39,7 +39,7 @@ const CLOSING = new Set(['close', 'drain', 'retire']);
 let lastCall = '';
 let homes = 0;
 
-const describe = (error: unknown) => messageOf(error).slice(0, 300);
+const describe = (error: unknown) => errorMessage(error).slice(0, 300);
 for (const event of ['uncaughtException', 'unhandledRejection'] as const)
   process.on(event, (error: unknown) => report.crashes.push(`${lastCall}: ${describe(error)}`));
 
@@ -59,7 +59,7 @@ async function attempt(name: string, label: string, call: () => unknown, ms = PA
 
 function isUnclear(error: unknown): boolean {
   const engine = /^Cannot (read|convert|destructure|use)|is not (a function|iterable)|call stack|must be of type/;
-  return engine.test(messageOf(error)) || (error instanceof Error && error.name === InvariantError.name);
+  return engine.test(errorMessage(error)) || (error instanceof Error && error.name === InvariantError.name);
 }
 
 async function mustSucceed(name: string, label: string, call: () => unknown): Promise<unknown> {

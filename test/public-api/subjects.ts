@@ -33,7 +33,7 @@ const echo = agent('echo', { inputs: [Note], outputs: [Anything] }, ({ body }, c
   ctx.emit(Anything, body);
 });
 
-const keeper = (): skein.Room => ({
+const keeper = (): skein.Actor => ({
   name: 'keeper',
   recordVersion: 1,
   contracts: [Note],

@@ -1,8 +1,8 @@
 /** A run that an earlier version recorded: its ledger names no rules, and its room wrote other records. */
 import { beforeAll, expect, it, vi } from 'vitest';
 import type { Fleet, Outcome } from '../../src/index.ts';
-import { bodyOf, logsIn } from '../../src/features/run/evidence/records.ts';
-import { WorkRoom } from '../../src/features/run/core/index.ts';
+import { parseEntryBody, readRunLogs } from '../../src/features/run/evidence/records.ts';
+import { WorkActor } from '../../src/features/run/core/index.ts';
 import { typedHere } from '../features/run/process.ts';
 import { git, repository, request, runToEnd, shell } from '../features/run/repositories.ts';
 
@@ -16,8 +16,8 @@ function value<T>(outcome: Outcome<T>): T {
 
 beforeAll(async () => {
   top = repository('earlier', { readme: 'text\n' });
-  const { handle } = Object.getOwnPropertyDescriptors(WorkRoom.prototype);
-  const earlier = vi.spyOn(WorkRoom.prototype, 'handle').mockImplementation(function (this: WorkRoom, input, context, out) {
+  const { handle } = Object.getOwnPropertyDescriptors(WorkActor.prototype);
+  const earlier = vi.spyOn(WorkActor.prototype, 'handle').mockImplementation(function (this: WorkActor, input, context, out) {
     handle.value!.call(this, input, context, {
       ...out,
       audit: ({ kind, body }) => out.audit({ kind, body: { ...(body as object), rules: undefined as never } }),
@@ -43,7 +43,7 @@ it('is named as such by replay, which does not suggest that it was changed', asy
 
 it('is forked in the middle of a sitting, with nothing but what its ledger proves', async ({ annotate }) => {
   await annotate('resumes the fork');
-  const checking = logsIn(`${top}/.skein/runs/1/store.db`).entries.find((entry) => bodyOf(entry)['key'] === 'check/b')!;
+  const checking = readRunLogs(`${top}/.skein/runs/1/store.db`).entries.find((entry) => parseEntryBody(entry)['key'] === 'check/b')!;
   const { run } = value(await fleet.fork('1', checking.index));
   const [a, b] = value(await fleet.read(run)).view.tasks;
   expect(a).toMatchObject({ state: 'landed', commit: git(top, 'rev-parse', 'skein/1^'), verdicts: [{ status: 'green' }] });

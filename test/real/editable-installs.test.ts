@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { scaled } from '../seeds.ts';
 import { runCheck } from '../../src/features/run/io/checks/run.ts';
 import { confiner } from '../../src/features/run/workspace/confinement.ts';
-import { connectWarden } from '../../src/runtime/embedded/index.ts';
+import { connectSupervisor } from '../../src/runtime/embedded/index.ts';
 import { canConfine } from '../runtime/warden/confined-machine.ts';
 import { check, Repository } from '../features/run/checks/repository.ts';
 
@@ -40,7 +40,7 @@ describe.skipIf(!hasPip)('an editable install (needs pip and its registry)', () 
       mkdirSync(join(clone, '.git'));
       const temp = join(home, 'temp');
       mkdirSync(temp);
-      const warden = await connectWarden({ run: '1', record: join(home, 'processes.jsonl'), sockets: join(home, 's') });
+      const warden = await connectSupervisor({ run: '1', record: join(home, 'processes.jsonl'), sockets: join(home, 's') });
       onTestFinished(() => warden.close());
       const io = confiner({ places: repository.places })('test', top, repository.io('k', warden.exec));
       const listing = () => execFileSync('find', ['.venv', '-type', 'f'], { cwd: top, encoding: 'utf8' });

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
 import { scaled } from '../seeds.ts';
-import { presetOf } from '../../src/features/run/adapters/agents/presets/preset-table.ts';
+import { findPreset } from '../../src/features/run/adapters/agents/presets/preset-table.ts';
 import { hasBwrap } from '../runtime/warden/confined-machine.ts';
 import { hasRealAgents, isolatedMachine, NOBODY } from './isolated-machine.ts';
 import { inOrder } from './scripted-model.ts';
@@ -15,7 +15,7 @@ const FORBID = 'echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bou
 const WITHOUT_NAMESPACES = ['unshare', '-U', '-r', 'sh', '-c', FORBID, 'sh'];
 /** On Linux the package puts an unreadable file in place of a preserved path that does not exist, and Codex refuses those. */
 const CODEX_FILES = Object.fromEntries(
-  presetOf('codex')!
+  findPreset('codex')!
     .state[0]!.preserved.filter((name) => name !== 'config.toml')
     .map((name) => [`.codex/${name}${/\.(?:toml|json|md|env)$/.test(name) ? '' : '/.keep'}`, name.endsWith('.json') ? '{}' : '']),
 );

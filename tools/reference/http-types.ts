@@ -1,12 +1,12 @@
 /** The TypeScript types of the HTTP API, which openapi-typescript generates from the OpenAPI document. */
 import { registerHooks } from 'node:module';
-import { openApiOf } from '../../src/surfaces/http/openapi.ts';
+import { buildOpenApi } from '../../src/surfaces/http/openapi.ts';
 import { ROUTES } from '../../src/surfaces/http/routes/index.ts';
 
 export const HTTP_TYPES_FILE = 'schema/http-api.d.ts';
 
 export async function generateHttpTypes(): Promise<string> {
-  const types = await generateClientTypes(openApiOf(ROUTES, '1'), { immutable: true });
+  const types = await generateClientTypes(buildOpenApi(ROUTES, '1'), { immutable: true });
   return `// Generated from the routes in src/surfaces/http. Edit those and run: npm run generate\n${types}`;
 }
 

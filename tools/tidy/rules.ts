@@ -264,8 +264,8 @@ const INEXACT = new Set([
 /** Calls `look` for every token of the rooms below runtime, tests left out. */
 function belowRuntime(look: (tokens: readonly Token[], i: number, report: (message: string) => void) => void): Rule['check'] {
   return perFile((file, report) => {
-    const room = moduleOf(file.path);
-    if (room === null || !isDeterministic(room) || !file.isCode || file.isTest) return;
+    const actor = moduleOf(file.path);
+    if (actor === null || !isDeterministic(actor) || !file.isCode || file.isTest) return;
     const { tokens } = file;
     for (let i = 0; i < tokens.length; i++) look(tokens, i, (message) => report(tokens[i]!.line, message));
   });
@@ -280,11 +280,11 @@ const noNode: Rule = {
   name: 'no-node',
   why: 'Deterministic modules run unchanged in the simulation and on any host.',
   check: perFile((file, report) => {
-    const room = moduleOf(file.path);
-    if (room === null || !isDeterministic(room) || !file.isCode || file.isTest) return;
+    const actor = moduleOf(file.path);
+    if (actor === null || !isDeterministic(actor) || !file.isCode || file.isTest) return;
     for (const { specifier, line, dynamic } of file.imports) {
       if (specifier.startsWith('node:'))
-        report(line, `${room} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
+        report(line, `${actor} is deterministic and imports ${specifier}: declare a port, or make it an activity`);
       if (dynamic) report(line, `import(${specifier}) is a promise: import it statically`);
     }
   }),
@@ -526,12 +526,12 @@ const owners: Rule = {
   name: 'owners',
   why: 'One owner per mechanism: a second implementation is a second set of faults.',
   check: perFile((file, report) => {
-    const room = moduleOf(file.path);
-    if (room === null || !file.isCode || file.isTest) return;
+    const actor = moduleOf(file.path);
+    if (actor === null || !file.isCode || file.isTest) return;
     for (const { specifier, line } of file.imports) {
       const row = MODULE_OWNERS.find((each) => each.module === specifier);
-      if (row !== undefined && !row.owner.test(room) && !isDeterministic(room))
-        report(line, `${room} may not import ${specifier}: use an adapter in runtime or io`);
+      if (row !== undefined && !row.owner.test(actor) && !isDeterministic(actor))
+        report(line, `${actor} may not import ${specifier}: use an adapter in runtime or io`);
     }
     const { tokens } = file;
     let depth = 0;
@@ -542,7 +542,7 @@ const owners: Rule = {
       if (depth > 0 || token.kind !== 'word' || !['function', 'class', 'const'].includes(token.text)) continue;
       const name = tokens[i + 1];
       if (name?.kind !== 'word') continue;
-      const row = OWNERS.find((each) => each.declared.test(name.text) && !each.owner.includes(room));
+      const row = OWNERS.find((each) => each.declared.test(name.text) && !each.owner.includes(actor));
       if (row !== undefined)
         report(name.line, `${name.text} looks like a second ${row.mechanism}: use the one of ${row.owner.join(' or ')}`);
     }
@@ -598,23 +598,23 @@ const licence: Rule = {
   },
 };
 
-const rooms: Rule = {
+const actors: Rule = {
   name: 'modules',
   why: 'Every folder in src is a module of the map, with one index and one project.',
   check: (files) => {
     const contents = new Map<string, RepositoryFile[]>();
     for (const file of files) {
-      const room = moduleOf(file.path);
-      if (room !== null) contents.set(room, [...(contents.get(room) ?? []), file]);
+      const actor = moduleOf(file.path);
+      if (actor !== null) contents.set(actor, [...(contents.get(actor) ?? []), file]);
     }
-    return [...contents].flatMap(([room, inside]): Finding[] => {
-      const path = posix.normalize(`src/${room}`);
-      if (!isModule(room))
+    return [...contents].flatMap(([actor, inside]): Finding[] => {
+      const path = posix.normalize(`src/${actor}`);
+      if (!isModule(actor))
         return [
           {
             path,
             line: 1,
-            message: `${room} is not a known module: move its files into one, or add it to tools/tidy/modules.ts with a decision`,
+            message: `${actor} is not a known module: move its files into one, or add it to tools/tidy/modules.ts with a decision`,
           },
         ];
       const code = inside.filter((file) => file.isCode && !file.isTest);
@@ -716,7 +716,7 @@ export const RULES: readonly Rule[] = [
   fileNames,
   machinePaths,
   licence,
-  rooms,
+  actors,
   typed,
   entry,
   published,

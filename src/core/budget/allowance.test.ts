@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { work } from '../contracts/index.ts';
-import { allot, timeUsedUp, usedUp, wordsOfOver } from './allowance.ts';
+import { allot, findExhaustedTime, findExhaustedLimit, formatExceededLimit } from './allowance.ts';
 
 const run = (used: work.RunRecord['used'], limits: Partial<work.Limits>): work.RunRecord =>
   ({ spec: { run: '12', limits }, used }) as unknown as work.RunRecord;
@@ -9,27 +9,27 @@ describe('before the next attempt', () => {
   it('the limit of an agent stops that agent, that of the run everybody', () => {
     const used = { claude: { cost: 3_000_000, tokens: 900 }, script: { cost: 0, tokens: 200 } };
     const own = run(used, { agents: [{ name: 'claude', cost: 2_000_000 }] });
-    expect(usedUp(own, 'claude')).toMatchObject({ scope: 'agent', who: 'claude', what: 'cost', used: 3_000_000 });
-    expect(usedUp(own, 'script')).toBeNull();
-    expect(usedUp(run(used, { all: { tokens: 1100 } }), 'script')).toMatchObject({ scope: 'run', used: 1100, max: 1100 });
-    expect(usedUp(run(undefined, { all: { tokens: 1 } }), 'script')).toBeNull();
+    expect(findExhaustedLimit(own, 'claude')).toMatchObject({ scope: 'agent', who: 'claude', what: 'cost', used: 3_000_000 });
+    expect(findExhaustedLimit(own, 'script')).toBeNull();
+    expect(findExhaustedLimit(run(used, { all: { tokens: 1100 } }), 'script')).toMatchObject({ scope: 'run', used: 1100, max: 1100 });
+    expect(findExhaustedLimit(run(undefined, { all: { tokens: 1 } }), 'script')).toBeNull();
   });
 
   it('an agent has its own time from the beginning of the sitting', () => {
-    const sitting = { ...run({}, { wallTime: 600_000, agents: [{ name: 'claude', wallTime: 90_000 }] }), deadline: 1_600_000 };
-    expect([timeUsedUp(sitting, 'claude', 1_089_999), timeUsedUp(sitting, 'script', 1_600_000)]).toEqual([null, null]);
-    expect(wordsOfOver(timeUsedUp(sitting, 'claude', 1_090_000)!, '12')).toBe(
+    const session = { ...run({}, { wallTime: 600_000, agents: [{ name: 'claude', wallTime: 90_000 }] }), deadline: 1_600_000 };
+    expect([findExhaustedTime(session, 'claude', 1_089_999), findExhaustedTime(session, 'script', 1_600_000)]).toEqual([null, null]);
+    expect(formatExceededLimit(findExhaustedTime(session, 'claude', 1_090_000)!, '12')).toBe(
       'agent claude used 1.5 minutes, and 1.5 minutes is the limit for all of its attempts; continue with skein resume 12 --limit claude.minutes=3 --yes',
     );
   });
 
   it('the sentence names the limit, for whom it is, and the command that goes on', () => {
     const over = { scope: 'attempt', who: 'parse', what: 'memory', used: 4.2e9, max: 4e9 } as const;
-    expect(wordsOfOver(over, '12')).toBe(
+    expect(formatExceededLimit(over, '12')).toBe(
       'the agent on task parse used 4.2 GB of memory, and 4 GB is the limit for each attempt; continue with skein resume 12 --limit each.memory=8G --yes',
     );
     const money = { scope: 'run', who: '12', what: 'cost', used: 20_100_000, max: 20_000_000 } as const;
-    expect(wordsOfOver(money, '12')).toMatch(/used 20\.10 USD, .*; continue with skein resume 12 --max-cost 40 --yes$/);
+    expect(formatExceededLimit(money, '12')).toMatch(/used 20\.10 USD, .*; continue with skein resume 12 --max-cost 40 --yes$/);
   });
 
   it('tokens for one more attempt have to be left, as much as those before took, beside those at work', () => {
@@ -51,7 +51,7 @@ describe('before the next attempt', () => {
     expect(allot(all, ended, 'gemini', 4)).toEqual(go);
     expect(allot(all, [...ended, task('gemini', null), task('gemini', null)], 'gemini', 4)).toEqual({ kind: 'wait' });
     const over = allot(all, ended, 'codex', 4);
-    expect(over.kind === 'over' && wordsOfOver(over.over, '12')).toBe(
+    expect(over.kind === 'over' && formatExceededLimit(over.over, '12')).toBe(
       'run 12 has 200 tokens left of 900, too little for one more attempt; continue with skein resume 12 --limit run.tokens=1800 --yes',
     );
   });
@@ -84,7 +84,7 @@ describe('before the next attempt', () => {
     expect(allot(rest, [aider('claude', 2.1e6), aider('claude', 0.2e6)], 'claude', 4)).toEqual({ kind: 'go', budget: 2e6 }); // it stops there
     const over = allot({ ...now, spent: 7e6 }, [], 'script', 4);
     expect(over).toMatchObject({ kind: 'over', over: { scope: 'run', used: 7e6, max: 10e6 } });
-    expect(over.kind === 'over' && wordsOfOver(over.over, '12')).toMatch(
+    expect(over.kind === 'over' && formatExceededLimit(over.over, '12')).toMatch(
       /^run 12 has 3\.00 USD left of 10\.00 USD, too little for one/,
     );
     const free = { ...now, spec: { ...now.spec, limits: { each: { cost: 3e6 } } } } as unknown as work.RunRecord;

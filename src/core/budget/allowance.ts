@@ -3,7 +3,7 @@
  * limits, reserves a budget for the next attempt, and words the message for an exceeded limit. Usage during an attempt is
  * monitored elsewhere. Costs are in micro-units (millionths of a USD).
  */
-import { estimateIn } from '../kernel/cost-estimate.ts';
+import { estimateFlag } from '../kernel/cost-estimate.ts';
 import type { work } from '../contracts/index.ts';
 
 /** The fields needed from the spender, which is a run or the programs of a mesh. */
@@ -13,23 +13,23 @@ export interface Spender extends Pick<work.RunRecord, 'used' | 'spent'> {
 type Spent = Pick<work.AttemptRecord, 'agent' | 'budget' | 'cost' | 'endedAt' | 'durationMs'> &
   Partial<Pick<work.AttemptRecord, 'outcome' | 'reviewCost'>>;
 /** The fields needed from a task. */
-export interface Attempted {
+export interface TaskUsage {
   readonly state: work.TaskState;
   readonly reviewer?: work.TaskRecord['reviewer'];
   readonly attempts: readonly Spent[];
 }
 
 /** The first cost or token limit that is exhausted for this agent or for the run, or null if the agent may start. */
-export function usedUp(run: Spender, agent: string): work.Over | null {
+export function findExhaustedLimit(run: Spender, agent: string): work.Over | null {
   const { limits } = run.spec;
   const used = run.used ?? {};
   const own = limits.agents?.find(({ name }) => name === agent);
-  const all = Object.values(used).reduce(sum, NOTHING);
-  return over('agent', agent, own, used[agent] ?? NOTHING) ?? over('run', run.spec.run, limits.all, all);
+  const all = Object.values(used).reduce(sum, NO_USAGE);
+  return over('agent', agent, own, used[agent] ?? NO_USAGE) ?? over('run', run.spec.run, limits.all, all);
 }
 
 /** Returns the agent's time limit if it has expired in this session, and otherwise null. */
-export function timeUsedUp({ deadline, spec: { limits } }: work.RunRecord, agent: string, now: number): work.Over | null {
+export function findExhaustedTime({ deadline, spec: { limits } }: work.RunRecord, agent: string, now: number): work.Over | null {
   const max = limits.agents?.find(({ name }) => name === agent)?.wallTime;
   if (max === undefined || now < deadline - limits.wallTime + max) return null;
   return { scope: 'agent', who: agent, what: 'wallTime', used: max, max };
@@ -43,57 +43,57 @@ export type Allotment =
   | { readonly kind: 'over'; readonly over: work.Over };
 
 const CENT = 10_000;
-const DEARER = 2; // an attempt may cost this many times the most expensive one so far
+const COST_HEADROOM = 2; // an attempt may cost this many times the most expensive one so far
 /**
  * Agent programs with these output formats are given their budget and stop when they reach it. Others only report their cost
  * afterwards.
  */
-const KEEPS_BUDGET: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
+const SELF_LIMITING_FORMATS: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 'skein-jsonl'];
 
 /**
  * Reserves the budget for one more attempt of this agent. An agent that reports no cost is charged its declared price. Otherwise
- * it gets an equal share of the remainder among the `places` attempts that may start now, but at least twice its most expensive
+ * it gets an equal share of the remainder among the `slots` attempts that may start now, but at least twice its most expensive
  * attempt so far, even if fewer can then run at once.
  *
- * Set `reviews` for the run's reviewer, which may have the same name as another agent.
+ * Set `isReviewer` for the run's reviewer, which may have the same name as another agent.
  */
-export function allot(run: Spender, tasks: readonly Attempted[], agent: string, places: number, reviews = false): Allotment {
-  const lacking = lackOfTokens(run, tasks, agent);
-  if (lacking !== null) return lacking;
+export function allot(run: Spender, tasks: readonly TaskUsage[], agent: string, slots: number, isReviewer = false): Allotment {
+  const tokenVerdict = checkTokenLimits(run, tasks, agent);
+  if (tokenVerdict !== null) return tokenVerdict;
   const { agents = [], costMax, each } = run.spec.limits;
-  const { attemptPrice = null, usage = 'none' } = (reviews ? run.spec.reviewer : agentNamed(run.spec, agent)) ?? {};
+  const { attemptPrice = null, usage = 'none' } = (isReviewer ? run.spec.reviewer : agentNamed(run.spec, agent)) ?? {};
   const price = usage === 'none' ? attemptPrice : null;
-  let [heldByAgent, heldByAll, dearest, cheapest] = [0, 0, attemptPrice ?? 0, Infinity];
+  let [reservedByAgent, reservedByAll, highestCost, lowestCost] = [0, 0, attemptPrice ?? 0, Infinity];
   for (const { state, attempts, reviewer } of tasks) {
-    heldByAll += reviewer?.budget ?? 0;
-    if (run.spec.reviewer?.name === agent) heldByAgent += reviewer?.budget ?? 0;
+    reservedByAll += reviewer?.budget ?? 0;
+    if (run.spec.reviewer?.name === agent) reservedByAgent += reviewer?.budget ?? 0;
     for (const { agent: by, cost: paid, reviewCost = null, outcome } of attempts) {
-      const cost = reviews ? reviewCost : by === agent ? paid : null;
+      const cost = isReviewer ? reviewCost : by === agent ? paid : null;
       if (cost === null || cost === 0) continue;
-      dearest = Math.max(dearest, cost);
+      highestCost = Math.max(highestCost, cost);
       // An interrupted attempt does not show what a complete one costs.
-      if (outcome !== 'interrupted') cheapest = Math.min(cheapest, cost);
+      if (outcome !== 'interrupted') lowestCost = Math.min(lowestCost, cost);
     }
     if (state !== 'preparing' && state !== 'working') continue;
     const held = attempts.at(-1)!;
-    heldByAll += held.budget ?? 0;
-    if (held.agent === agent) heldByAgent += held.budget ?? 0;
+    reservedByAll += held.budget ?? 0;
+    if (held.agent === agent) reservedByAgent += held.budget ?? 0;
   }
   const own = agents.find(({ name }) => name === agent)?.cost ?? null;
   const limits = [
-    { scope: 'agent', who: agent, max: own, used: run.used?.[agent]?.cost ?? 0, held: heldByAgent },
-    { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: heldByAll },
+    { scope: 'agent', who: agent, max: own, used: run.used?.[agent]?.cost ?? 0, held: reservedByAgent },
+    { scope: 'run', who: run.spec.run, max: costMax, used: run.spent, held: reservedByAll },
   ] as const;
   const smallest = usage === 'claude-stream-json' ? CENT : 1; // its budget flag takes whole cents
   // The smallest useful budget. An agent that stops at its budget needs the cost of its cheapest attempt to finish anything. One
   // that cannot stop needs the cost of its most expensive attempt, or it might overspend.
-  const least = price ?? (!KEEPS_BUDGET.includes(usage) ? Math.max(1, dearest) : cheapest === Infinity ? smallest : cheapest);
+  const minimumBudget = price ?? (!SELF_LIMITING_FORMATS.includes(usage) ? Math.max(1, highestCost) : lowestCost === Infinity ? smallest : lowestCost);
   let budget = price ?? each?.cost ?? null;
   for (const { scope, who, max, used, held } of limits) {
     if (max === null) continue;
     const rest = max - used - held;
-    if (rest < least) return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'cost', used, max } };
-    if (price === null) budget = Math.min(budget ?? rest, rest, Math.max(DEARER * dearest, Math.floor(rest / places)));
+    if (rest < minimumBudget) return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'cost', used, max } };
+    if (price === null) budget = Math.min(budget ?? rest, rest, Math.max(COST_HEADROOM * highestCost, Math.floor(rest / slots)));
   }
   return { kind: 'go', budget };
 }
@@ -102,21 +102,21 @@ export function allot(run: Spender, tasks: readonly Attempted[], agent: string, 
  * Checks the token limits, and returns null if the attempt may start. An attempt that is stopped at the limit is wasted, so at
  * least the agent's average usage must remain. Running attempts are counted at their average too.
  */
-function lackOfTokens(run: Spender, tasks: readonly Attempted[], agent: string): Allotment | null {
+function checkTokenLimits(run: Spender, tasks: readonly TaskUsage[], agent: string): Allotment | null {
   const { limits } = run.spec;
   const used = run.used ?? {};
   const attempts = tasks.flatMap((task) => task.attempts);
   const mean = (by: string): number => {
-    const through = attempts.filter((each) => each.agent === by && each.durationMs !== null).length;
-    return (used[by]?.tokens ?? 0) / Math.max(1, through);
+    const finished = attempts.filter((each) => each.agent === by && each.durationMs !== null).length;
+    return (used[by]?.tokens ?? 0) / Math.max(1, finished);
   };
   const own = limits.agents?.find(({ name }) => name === agent)?.tokens;
   for (const [scope, who, max] of [['agent', agent, own] as const, ['run', run.spec.run, limits.all?.tokens] as const]) {
     if (max === undefined) continue;
-    const isMeant = (by: string): boolean => scope === 'run' || by === agent;
-    const tokens = Object.entries(used).reduce((all, [by, each]) => all + (isMeant(by) ? each.tokens : 0), 0);
-    const atWork = attempts.filter((each) => each.endedAt === null && each.durationMs === null && isMeant(each.agent));
-    const held = atWork.reduce((all, each) => all + mean(each.agent), 0);
+    const isInScope = (by: string): boolean => scope === 'run' || by === agent;
+    const tokens = Object.entries(used).reduce((all, [by, each]) => all + (isInScope(by) ? each.tokens : 0), 0);
+    const running = attempts.filter((each) => each.endedAt === null && each.durationMs === null && isInScope(each.agent));
+    const held = running.reduce((all, each) => all + mean(each.agent), 0);
     if (tokens + held + mean(agent) <= max) continue;
     return held > 0 ? { kind: 'wait' } : { kind: 'over', over: { scope, who, what: 'tokens', used: tokens, max } };
   }
@@ -127,12 +127,12 @@ export function agentNamed(spec: Spender['spec'], name: string): work.AgentSpec 
   return spec.agents.find((agent) => agent.name === name);
 }
 
-const NOTHING: work.Used = { cost: 0, tokens: 0 };
+const NO_USAGE: work.Used = { cost: 0, tokens: 0 };
 
 export function sum(a: work.Used, b: work.Used): work.Used {
   const cachedTokens = (a.cachedTokens ?? 0) + (b.cachedTokens ?? 0);
   const cached = cachedTokens === 0 ? {} : { cachedTokens };
-  return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens, ...cached, ...estimateIn([a, b]) };
+  return { cost: a.cost + b.cost, tokens: a.tokens + b.tokens, ...cached, ...estimateFlag([a, b]) };
 }
 
 function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | undefined, used: work.Used): work.Over | null {
@@ -147,44 +147,44 @@ function over(scope: work.Over['scope'], who: string, allowed: work.Allowance | 
  * Describes an exceeded limit and how to continue. For example: `agent claude used 5.2 M tokens, and 5 M is the limit for all of
  * its attempts; continue with skein resume 12 --limit claude.tokens=10M`.
  */
-export function wordsOfOver(
+export function formatExceededLimit(
   { scope, who, what, used, max, share }: work.Over,
   run: string,
   { all, again }: { readonly all: string; readonly again: string } = { all: 'the run', again: `skein resume ${run}` },
 ): string {
   if (share === true)
-    return `the agent on task ${who} used ${amount(used, what)}, and ${amount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
-  const whom = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[scope];
+    return `the agent on task ${who} used ${formatAmount(used, what)}, and ${formatAmount(max, what)} was its share of the remaining limit; for a larger share, continue with ${again} --max-agents 1`;
+  const subject = { attempt: `the agent on task ${who}`, agent: `agent ${who}`, run: all === 'the run' ? `run ${who}` : all }[scope];
   const allowed = { attempt: 'for each attempt', agent: 'for all of its attempts', run: `for ${all}` }[scope];
   const key = { attempt: 'each', agent: who, run: 'run' }[scope];
   const flag = scope === 'run' && what === 'cost' ? '--max-cost ' : `--limit ${key}.${what === 'wallTime' ? 'minutes' : what}=`;
-  const limit = what === 'cost' || what === 'wallTime' ? amount(max, what) : `${short(max)}${what === 'memory' ? 'B' : ''}`;
+  const limit = what === 'cost' || what === 'wallTime' ? formatAmount(max, what) : `${abbreviate(max)}${what === 'memory' ? 'B' : ''}`;
   // Raising a limit asks for confirmation, and a command that is copied from a log has no terminal to ask on.
-  const raised = `${flag}${twice(max, what)}${all === 'the run' ? ' --yes' : ''}`;
+  const raised = `${flag}${doubledLimit(max, what)}${all === 'the run' ? ' --yes' : ''}`;
   if (used < max)
-    return `${whom} has ${amount(max - used, what)} left of ${limit}, too little for one more attempt; continue with ${again} ${raised}`;
-  return `${whom} used ${amount(used, what)}, and ${limit} is the limit ${allowed}; continue with ${again} ${raised}`;
+    return `${subject} has ${formatAmount(max - used, what)} left of ${limit}, too little for one more attempt; continue with ${again} ${raised}`;
+  return `${subject} used ${formatAmount(used, what)}, and ${limit} is the limit ${allowed}; continue with ${again} ${raised}`;
 }
 
 const UNITS = { cost: 'USD', tokens: 'tokens', memory: 'B of memory', processes: 'processes', files: 'open files' } as const;
 
-function amount(value: number, what: work.Over['what']): string {
+function formatAmount(value: number, what: work.Over['what']): string {
   if (what === 'wallTime') return `${minutes(value)} minutes`;
   if (what === 'cost') return `${(value / 1e6).toFixed(2)} USD`;
-  return `${short(value)}${what === 'memory' ? '' : ' '}${UNITS[what]}`;
+  return `${abbreviate(value)}${what === 'memory' ? '' : ' '}${UNITS[what]}`;
 }
 
 /** Twice the limit, in the syntax of `--limit`. */
-function twice(max: number, what: work.Over['what']): string {
+function doubledLimit(max: number, what: work.Over['what']): string {
   if (what === 'wallTime') return String(minutes(2 * max));
-  return what === 'cost' ? String(Math.max(1, Math.ceil((2 * max) / 1e6))) : short(Math.max(1, 2 * max)).replace(' ', '');
+  return what === 'cost' ? String(Math.max(1, Math.ceil((2 * max) / 1e6))) : abbreviate(Math.max(1, 2 * max)).replace(' ', '');
 }
 
 function minutes(ms: number): number {
   return Math.ceil(ms / 6_000) / 10;
 }
 
-function short(value: number): string {
+function abbreviate(value: number): string {
   const [size, letter] = value >= 1e9 ? [1e9, 'G'] : value >= 1e6 ? [1e6, 'M'] : value >= 1e4 ? [1e3, 'k'] : [1, ''];
   return `${String(Math.round((value / size) * 10) / 10)}${letter === '' ? '' : ` ${letter}`}`;
 }

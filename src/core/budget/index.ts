@@ -2,12 +2,12 @@
 export { LoopDetector } from './loop.ts';
 export {
   allot,
-  type Attempted,
+  type TaskUsage,
   type Spender,
-  usedUp,
-  wordsOfOver,
+  findExhaustedLimit,
+  formatExceededLimit,
   agentNamed,
   type Allotment,
   sum,
-  timeUsedUp,
+  findExhaustedTime,
 } from './allowance.ts';

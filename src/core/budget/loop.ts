@@ -46,10 +46,10 @@ export class LoopDetector {
   readonly #hash = new Int32Array(PERIOD_MAX);
   readonly #sample: string[] = [];
   /** For each period p, the number of consecutive lines that equalled the line p before them. */
-  readonly #run = new Int32Array(PERIOD_MAX + 1);
+  readonly #streaks = new Int32Array(PERIOD_MAX + 1);
   /** The count of each hash among the last 512 lines. A line that is not among them resets all periods at once. */
-  readonly #held = new Map<number, number>();
-  #running = false;
+  readonly #hashCounts = new Map<number, number>();
+  #hasStreaks = false;
   #count = 0;
 
   /** `repeats` is the number of rounds that count as a loop, at least 2. */
@@ -59,21 +59,21 @@ export class LoopDetector {
 
   /** Returns the loop that this line completes, or null. Blank lines are ignored. */
   push(line: string): Loop | null {
-    const key = keyOf(line);
+    const key = normalizeLine(line);
     if (key === '') return null;
-    const hash = hashOf(key);
+    const hash = hashLine(key);
     const at = this.#count;
     let found: Loop | null = null;
-    const furthest = this.#held.has(hash) ? Math.min(PERIOD_MAX, at) : 0;
-    if (furthest === 0 && this.#running) this.#run.fill(0);
-    this.#running = furthest > 0;
+    const furthest = this.#hashCounts.has(hash) ? Math.min(PERIOD_MAX, at) : 0;
+    if (furthest === 0 && this.#hasStreaks) this.#streaks.fill(0);
+    this.#hasStreaks = furthest > 0;
     for (let period = 1; period <= furthest; period++) {
       if (this.#hash[(at - period) & (PERIOD_MAX - 1)] !== hash) {
-        this.#run[period] = 0;
+        this.#streaks[period] = 0;
         continue;
       }
-      const run = ++this.#run[period]!;
-      if (found === null && run % period === 0 && run >= period * (this.#repeats - 1)) found = this.#judge(at, period, run, hash);
+      const streak = ++this.#streaks[period]!;
+      if (found === null && streak % period === 0 && streak >= period * (this.#repeats - 1)) found = this.#confirmLoop(at, period, streak, hash);
     }
     this.#remember(at, hash);
     this.#sample[at & (PERIOD_MAX - 1)] = key.slice(0, SAMPLE_MAX);
@@ -85,26 +85,26 @@ export class LoopDetector {
     const place = at & (PERIOD_MAX - 1);
     if (at >= PERIOD_MAX) {
       const old = this.#hash[place]!;
-      const left = this.#held.get(old)! - 1;
-      if (left === 0) this.#held.delete(old);
-      else this.#held.set(old, left);
+      const left = this.#hashCounts.get(old)! - 1;
+      if (left === 0) this.#hashCounts.delete(old);
+      else this.#hashCounts.set(old, left);
     }
-    this.#held.set(hash, (this.#held.get(hash) ?? 0) + 1);
+    this.#hashCounts.set(hash, (this.#hashCounts.get(hash) ?? 0) + 1);
     this.#hash[place] = hash;
   }
 
-  #judge(at: number, period: number, run: number, hash: number): Loop | null {
+  #confirmLoop(at: number, period: number, streak: number, hash: number): Loop | null {
     const different = new Set([hash]);
     for (let back = 1; back < period; back++) different.add(this.#hash[(at - back) & (PERIOD_MAX - 1)]!);
     if (different.size < 2) return null;
-    if (different.size === 2 && run < period * (this.#repeats * SHORT_FACTOR - 1)) return null;
+    if (different.size === 2 && streak < period * (this.#repeats * SHORT_FACTOR - 1)) return null;
     const sample = Array.from({ length: Math.min(period, 5) }, (_, i) => this.#sample[(at - period + i) & (PERIOD_MAX - 1)]!);
-    return { period, repeats: run / period + 1, sample };
+    return { period, repeats: streak / period + 1, sample };
   }
 }
 
 /** Masks the parts of a line that vary between rounds. Returns '' if no content remains. */
-function keyOf(line: string): string {
+function normalizeLine(line: string): string {
   let text = line.length <= 2 * LINE_MAX ? line : `${line.slice(0, LINE_MAX)} ${line.slice(-LINE_MAX)}`;
   text = text.replace(escapeSequence, '');
   const redrawn = text.trimEnd().lastIndexOf('\r');
@@ -118,7 +118,7 @@ function keyOf(line: string): string {
 }
 
 /** FNV-1a. A collision would have to recur for a dozen rounds to matter. */
-function hashOf(text: string): number {
+function hashLine(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   return hash | 0;

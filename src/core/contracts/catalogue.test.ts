@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { asyncApiOf, compareEditions, type Contract, defineContract } from '../protocol/index.ts';
+import { buildAsyncApi, compareVersions, type Contract, defineContract } from '../protocol/index.ts';
 import { catalogue, CATALOGUE } from './catalogue.ts';
 import * as fleet from './fleet.ts';
 import * as all from './index.ts';
@@ -204,12 +204,12 @@ describe('the catalogue', () => {
     for (const { type, schema, ...terms } of few) {
       const { properties, required = [] } = schema as unknown as { properties: Record<string, object>; required?: string[] };
       const grown = { ...schema, properties: { ...properties, added_later: { type: 'string', maxLength: 8 } } };
-      expect(compareEditions({ schema, terms }, { schema: grown, terms }).bump, type).toBe('minor');
+      expect(compareVersions({ schema, terms }, { schema: grown, terms }).bump, type).toBe('minor');
       const [lost] = required;
       if (lost === undefined) continue;
       const { [lost]: _, ...rest } = properties;
       const shrunk = { ...schema, properties: rest, required: required.slice(1) };
-      const { bump, live } = compareEditions({ schema }, { schema: shrunk });
+      const { bump, live } = compareVersions({ schema }, { schema: shrunk });
       expect([bump, live.forward.answer], type).toEqual(['major', 'no']);
     }
   });
@@ -288,7 +288,7 @@ describe('the messages of the catalogue', () => {
       expect(system.resolveAlias(name)).toEqual({ type: 'system.dlq.letter.v1', about: 'order' });
     for (const name of ['order', 'dlq.', '.audit', 'audit.event.a.b', 'toString']) expect(system.resolveAlias(name)).toBeNull();
     for (const { type } of contracts)
-      for (const alias of system.aliasesOf(type)) expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
+      for (const alias of system.contractAliases(type)) expect(system.resolveAlias(alias.replace('<agent>', 'x'))?.type).toBe(type);
   });
 
   it('halt and resume are signed by whoever means them, and resuming takes an approval', () => {
@@ -316,8 +316,8 @@ describe('the messages of the catalogue', () => {
 });
 
 describe('the AsyncAPI document', () => {
-  const info = { title: 'Skein', version: '1.2.3', aliases: system.aliasesOf };
-  const document = asyncApiOf(catalogue(), info);
+  const info = { title: 'Skein', version: '1.2.3', aliases: system.contractAliases };
+  const document = buildAsyncApi(catalogue(), info);
 
   it('has what version 3.1 requires, and a payload schema for every message', () => {
     expect(document).toMatchObject({ asyncapi: '3.1.0', info: { title: 'Skein', version: '1.2.3' } });
@@ -358,6 +358,6 @@ describe('the AsyncAPI document', () => {
   });
 
   it('is the same text every time', () => {
-    expect(JSON.stringify(asyncApiOf(catalogue(), info))).toBe(JSON.stringify(document));
+    expect(JSON.stringify(buildAsyncApi(catalogue(), info))).toBe(JSON.stringify(document));
   });
 });

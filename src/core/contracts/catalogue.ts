@@ -184,7 +184,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
 /**
  * Hashes of released contract versions that have since gained only optional fields and values. Policies may still refer to them.
  */
-export const RELEASED_EDITIONS: ReadonlySet<string> = new Set([
+export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'ba81fb82fb442c42f5e9d776982afc9ac310d0a459ae578ec9414bd8cf7dca95', // fleet.intent.request.v1, minor 0
   'f3dae6f31d00487e7302f5fc4120e446ca14a19b4b4391237c458dfc3bc0891b', // fleet.state.shard.v1, minor 0
   'df599aa450c62414459544f3fa3dbd7952ba625c6e7cd3e4f44eca6e9757f866', // fleet.event.outcome.v1, minor 0

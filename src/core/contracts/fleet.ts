@@ -9,9 +9,9 @@
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Document, Key, Ratio, recordOf, Span, Time, Who, Word } from './words.ts';
+import { closed, Count, Document, Key, Ratio, recordSchema, Span, Time, Identity, ShortText } from './words.ts';
 
-export const FLEET_ROOM = 'fleet';
+export const FLEET_ACTOR = 'fleet';
 /** The activity that runs an application's handler for a request. Its payload is a `WorkCall`. */
 export const WORK_ACTIVITY = 'fleet.work';
 /** The activity that starts another shard with this application's handlers. Its payload is a `StartCall`. */
@@ -35,24 +35,24 @@ export type Urgency = 'low' | 'medium' | 'high' | 'critical';
 const Urgency = Type.Unsafe<Urgency>(Type.Enum(['low', 'medium', 'high', 'critical']));
 
 /** The area that a shard is responsible for, such as `{ domain: 'application' }` or `{ region: 'eu-west' }`. */
-const Scope = recordOf<string>(Type.String({ minLength: 1, maxLength: 128 }));
+const Scope = recordSchema<string>(Type.String({ minLength: 1, maxLength: 128 }));
 export type Scope = Static<typeof Scope>;
 
 /** The size limit of an application value. Values travel as JSON text because signed fields cannot contain fractional numbers. */
 export const VALUE_CHARS_MAX = 65_536;
 const Value = Type.String({ maxLength: VALUE_CHARS_MAX });
 
-/** The sending shard, given as the envelope's source or the path of that address. See `NAMES_SENDER`. */
-const sender = Who;
+/** The sending shard, given as the envelope's source or the path of that address. See `CONTRACTS_WITH_SENDER`. */
+const sender = Identity;
 
 /** Where a request comes from. */
 const provenance = {
   /** Links the request to the work that caused it. */
   correlation: Type.Optional(Key),
   /** The agent or person on whose behalf the request is made, as claimed by the requester. */
-  caller: Type.Optional(Who),
+  caller: Type.Optional(Identity),
   /** Retired shards that handed the request over. Each of them must pass the receiver's access check too. */
-  via: Type.Optional(Type.Array(Who)),
+  via: Type.Optional(Type.Array(Identity)),
 };
 
 const Offer = Type.Object(
@@ -80,7 +80,7 @@ const Need = Type.Object(
 const Request = Type.Object(
   {
     sender,
-    recipient: Who,
+    recipient: Identity,
     request_id: Key,
     /** The required capability. A recipient that lacks it rejects the request. */
     need_type: Type.Optional(Capability),
@@ -99,21 +99,21 @@ const Request = Type.Object(
 const Delta = Type.Object(
   {
     sender,
-    entity_type: Word,
+    entity_type: ShortText,
     entity_id: Key,
     operation: Type.Enum(['create', 'update', 'delete']),
     changes: Document,
     /** A counter for each entity and sender. Updates are ordered by these counters, never by wall-clock time. */
     version: Count,
     /** A version vector with the latest version that the sender had seen from each other shard. This update supersedes those. */
-    seen: Type.Optional(recordOf<number>(Count)),
+    seen: Type.Optional(recordSchema<number>(Count)),
   },
   closed,
 );
 const Handoff = Type.Object(
   {
     sender,
-    recipient: Type.Optional(Who),
+    recipient: Type.Optional(Identity),
     task_id: Key,
     task: Document,
     /** The fencing token that this handoff ends. The receiver works under a higher one. */
@@ -135,9 +135,9 @@ const Shard = Type.Object(
     load: Count,
     holds: Type.Array(Type.Object({ id: Key, fence: Count }, closed), { maxItems: HELD_MAX }),
     /** The number of held requests for each capability. */
-    busy: recordOf<number>(Count),
+    busy: recordSchema<number>(Count),
     /** The shard that this one was started to relieve. */
-    origin: Type.Optional(Who),
+    origin: Type.Optional(Identity),
     /**
      * A checksum of the sender's entity updates that are still current. A peer that computes a different value sets `missed` to
      * have them resent.
@@ -187,11 +187,11 @@ export type StartCall = Static<typeof Start> & { readonly reason: string };
 const Steer = Type.Object(
   {
     sender,
-    recipient: Who,
+    recipient: Identity,
     token: Count,
     /** The shard to start. If absent, the recipient retires. */
     start: Type.Optional(Start),
-    reason: Word,
+    reason: ShortText,
   },
   closed,
 );
@@ -213,11 +213,11 @@ const Ask = Type.Object(
 );
 /** An application publishes a change to a shared entity to all shards. */
 const Share = Type.Object(
-  { entity_type: Word, entity_id: Key, /** Absent to delete the entity. */ changes: Type.Optional(Document) },
+  { entity_type: ShortText, entity_id: Key, /** Absent to delete the entity. */ changes: Type.Optional(Document) },
   closed,
 );
 /** An application retires its shard, which returns the work that it holds and passes its open requests to another shard. */
-const Retire = Type.Object({ reason: Word }, closed);
+const Retire = Type.Object({ reason: ShortText }, closed);
 
 /** From a shard's own program: whether a halt covers it, and whether it holds its role. */
 const SetMode = Type.Object({ mode: Type.Unsafe<Mode>(Type.Enum(['active', 'halted', 'standby'])) }, closed);
@@ -325,7 +325,7 @@ export const ENDED_TABLE = 'ended';
 /** The table with one `EntityRecord` for each shared entity. */
 export const ENTITY_TABLE = 'entity';
 /** A value that the shard `by` wrote to a field at its `version`. `seen` is the version vector that it had then. */
-export interface Said {
+export interface FieldWrite {
   readonly by: string;
   readonly version: number;
   readonly seen: Readonly<Record<string, number>>;
@@ -334,7 +334,7 @@ export interface Said {
 /** A field of an entity, as a multi-value register. */
 export interface Field {
   /** The current values. There are several after concurrent writes. */
-  readonly said: readonly Said[];
+  readonly said: readonly FieldWrite[];
   /** The field's version vector: each shard's latest version that this replica received or that a received write had seen. */
   readonly past: Readonly<Record<string, number>>;
 }
@@ -346,7 +346,7 @@ export interface EntityRecord {
 }
 
 /** The contracts with a `sender` field. A host rejects such a message if its source is not that sender. */
-export const NAMES_SENDER: ReadonlySet<string> = new Set(
+export const CONTRACTS_WITH_SENDER: ReadonlySet<string> = new Set(
   [OfferEvent, NeedIntent, RequestIntent, StateDelta, HandoffIntent, ShardState, OutcomeEvent, SteerIntent].map(
     ({ type }) => type,
   ),

@@ -4,9 +4,9 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Document, Sha256, Time, Word } from './words.ts';
+import { closed, Document, Sha256, Time, ShortText } from './words.ts';
 
-const Take = Type.Object({ type: Word, data: Document }, closed);
+const Take = Type.Object({ type: ShortText, data: Document }, closed);
 export type Take = Static<typeof Take>;
 /** Submits a message whose own contract is not durable. The wrapper makes it durable and deduplicated like any other. */
 export const TakeIntent: Contract<Take> = builtInContract('flow.intent.take.v1', Take);
@@ -23,7 +23,7 @@ export const LookIntent: Contract<Static<typeof Look>> = builtInContract('flow.i
 });
 
 const Decide = Type.Object(
-  { agent: Word, edition: Word, to: Type.Union([Type.Literal('promoted'), Type.Literal('rolled-back')]), by: Word },
+  { agent: ShortText, edition: ShortText, to: Type.Union([Type.Literal('promoted'), Type.Literal('rolled-back')]), by: ShortText },
   closed,
 );
 export type Decide = Static<typeof Decide>;
@@ -33,7 +33,7 @@ export type Decide = Static<typeof Decide>;
  */
 export const DecideIntent: Contract<Decide> = builtInContract('flow.intent.decide.v1', Decide);
 
-const TakeAny = Type.Object({ type: Word, data: Type.Unknown() }, closed);
+const TakeAny = Type.Object({ type: ShortText, data: Type.Unknown() }, closed);
 /** `TakeIntent` for data of any JSON type. */
 export const TakeAnyIntent: Contract<Static<typeof TakeAny>> = builtInContract('flow.intent.take.v2', TakeAny);
 
@@ -43,12 +43,12 @@ export const ReportIntent: Contract<Static<typeof Report>> = builtInContract('fl
   durability: 'ephemeral',
 });
 
-const Signal = Type.Object({ id: Word, name: Word, data: Type.Unknown() }, closed);
+const Signal = Type.Object({ id: ShortText, name: ShortText, data: Type.Unknown() }, closed);
 export type Signal = Static<typeof Signal>;
 /** A signal for a handler of the message `id`, or of a message that it caused. */
 export const SignalIntent: Contract<Signal> = builtInContract('flow.intent.signal.v1', Signal);
 
-const Cancel = Type.Object({ id: Word }, closed);
+const Cancel = Type.Object({ id: ShortText }, closed);
 export type Cancel = Static<typeof Cancel>;
 /** Cancels the message `id` and the unfinished work that it caused. */
 export const CancelIntent: Contract<Cancel> = builtInContract('flow.intent.cancel.v1', Cancel);
@@ -69,7 +69,7 @@ export const TransferIntent: Contract<Static<typeof Transfers>> = builtInContrac
   durability: 'ephemeral',
 });
 
-const Transferred = Type.Object({ to: Count, upTo: Count, congested: Type.Array(Word) }, closed);
+const Transferred = Type.Object({ to: Count, upTo: Count, congested: Type.Array(ShortText) }, closed);
 export type Transferred = Static<typeof Transferred>;
 /** Another partition has committed the transfers up to this number. */
 export const TransferredIntent: Contract<Transferred> = builtInContract('flow.intent.transferred.v1', Transferred, {
@@ -78,10 +78,10 @@ export const TransferredIntent: Contract<Transferred> = builtInContract('flow.in
 
 const Approve = Type.Object(
   {
-    message: Word,
+    message: ShortText,
     hash: Sha256,
     decision: Type.Union([Type.Literal('approve'), Type.Literal('reject')]),
-    by: Word,
+    by: ShortText,
     comment: Type.String({ maxLength: 2000 }),
     at: Time,
     publicKey: Sha256,

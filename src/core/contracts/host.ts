@@ -7,7 +7,7 @@ import type { Id } from '../kernel/index.ts';
 import type { Diagnosis } from '../ports/index.ts';
 import type { Contract, Envelope, RefusalReason } from '../protocol/index.ts';
 import { builtInContract } from '../protocol/contract.ts';
-import { DEED_CHARS_MAX } from '../protocol/envelope.ts';
+import { IDENTITY_KEY_CHARS_MAX } from '../protocol/envelope.ts';
 import { REFUSALS } from '../protocol/refusal.ts';
 import { Type } from '../protocol/schema.ts';
 
@@ -70,7 +70,7 @@ const AgentName = Type.String({ pattern: '^agent:[!-~]+$', maxLength: 255 });
 /** The deduplication record of a handled message. A later message with the same `key` is a duplicate. */
 export const Handled = Type.Object(
   {
-    key: Type.String({ maxLength: DEED_CHARS_MAX }),
+    key: Type.String({ maxLength: IDENTITY_KEY_CHARS_MAX }),
     /** When the record expires. */
     until: Type.Integer({ minimum: 0 }),
     /** The actor's result as canonical JSON, or null if there is none. */
@@ -116,7 +116,7 @@ export type Breach = Static<typeof BreachData>;
 export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', BreachData, { ttlMax: 60_000 });
 
 /** The actor name under which a host stores its own records and answers queries. */
-export const HOST_ROOM = 'host';
+export const HOST_ACTOR = 'host';
 /** The host's table of dead letters, by their keys. */
 export const DEAD_TABLE = 'dead';
 
@@ -165,7 +165,7 @@ export function resumes({ resume }: DeadLetter): boolean {
 }
 
 /** The id of a dead letter's message, which is also the causation of its ledger entries. Null for a timer. */
-export function messageIn({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>): Id | null {
+export function letterMessageId({ kind, key }: Pick<DeadLetter, 'kind' | 'key'>): Id | null {
   return kind === 'timer' ? null : (key.slice(kind.length + 1) as Id);
 }
 

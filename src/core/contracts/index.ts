@@ -12,6 +12,6 @@ export * as trading from './trading.ts';
 export * as tradingLegacy from './trading-legacy.ts';
 export * as host from './host.ts';
 export * as work from './work.ts';
-export { catalogue, CATALOGUE, RELEASED_EDITIONS } from './catalogue.ts';
-export { HOST_ROOM, DEAD_TABLE, type DeadLetter, messageIn, resumes, DropDead } from './host.ts';
+export { catalogue, CATALOGUE, RELEASED_VERSIONS } from './catalogue.ts';
+export { HOST_ACTOR, DEAD_TABLE, type DeadLetter, letterMessageId, resumes, DropDead } from './host.ts';
 export type { RowsPage, RowsWrite, RowWrite, SharedRow, RowsHead } from './memory-rows.ts';

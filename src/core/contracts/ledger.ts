@@ -4,27 +4,27 @@
  */
 import type { Static } from 'typebox';
 import { builtInContract, type Contract, Type } from '../protocol/index.ts';
-import { closed, Count, Text, Who } from './words.ts';
+import { closed, Count, Text, Identity } from './words.ts';
 
 /** A signed checkpoint as text, with space for a hundred witness signatures. */
 const Note = Type.String({ minLength: 1, maxLength: 16_384 });
 const Hash = Type.String({ pattern: '^[A-Za-z0-9+/]{43}=$' });
-export const HEARD_MAX = 64;
+export const RELAYED_CHECKPOINTS_MAX = 64;
 export const PROOFS_MAX = 8;
 
-const Continuation = Type.Object({ before: Count, path: Type.Array(Hash, { maxItems: 63 }) }, closed);
+const ConsistencyProof = Type.Object({ before: Count, path: Type.Array(Hash, { maxItems: 63 }) }, closed);
 
-const Stated = Type.Object(
+const CheckpointAnnouncement = Type.Object(
   {
     checkpoint: Note,
     /** Consistency proofs from earlier sizes of this ledger. */
-    proofs: Type.Array(Continuation, { maxItems: PROOFS_MAX }),
+    proofs: Type.Array(ConsistencyProof, { maxItems: PROOFS_MAX }),
     /** Some of the newest checkpoints that the sender has received from other hosts. */
-    heard: Type.Array(Note, { maxItems: HEARD_MAX }),
+    heard: Type.Array(Note, { maxItems: RELAYED_CHECKPOINTS_MAX }),
   },
   closed,
 );
-export type Stated = Static<typeof Stated>;
+export type CheckpointAnnouncement = Static<typeof CheckpointAnnouncement>;
 const Countersigned = Type.Object(
   {
     /** The received checkpoint with the witness's signature added, or null if proofs are missing. */
@@ -35,10 +35,10 @@ const Countersigned = Type.Object(
   closed,
 );
 export type Countersigned = Static<typeof Countersigned>;
-const Split = Type.Object({ origin: Who, first: Note, second: Note, detail: Text }, closed);
+const Split = Type.Object({ origin: Identity, first: Note, second: Note, detail: Text }, closed);
 
 /** Meant to be sent to each witness every ten seconds. It is not durable, because the next one supersedes it. */
-export const Checkpoint: Contract<Stated> = builtInContract('ledger.event.checkpoint.v1', Stated, {
+export const Checkpoint: Contract<CheckpointAnnouncement> = builtInContract('ledger.event.checkpoint.v1', CheckpointAnnouncement, {
   durability: 'ephemeral',
   journal: 'window',
   ttlMax: 60_000,

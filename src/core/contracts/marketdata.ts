@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { Amount, closed, Count, Decimal, Key, Time, Word } from './words.ts';
+import { Amount, closed, Count, Decimal, Key, Time, ShortText } from './words.ts';
 
 /** An instrument in the unified notation of exchanges, such as `XAUUSD`, `BTC/USDT` or `BTC/USDT:USDT-260327`. */
 export const Symbol = Type.String({ pattern: '^[A-Z0-9][A-Z0-9_.:/-]{0,39}$' });
@@ -13,7 +13,7 @@ const Tick = Type.Object(
   {
     tick_id: Key,
     symbol: Symbol,
-    venue: Word,
+    venue: ShortText,
     bid: Decimal,
     ask: Decimal,
     bid_size: Amount,
@@ -33,7 +33,7 @@ const Bar = Type.Object(
     /** Built from the venue, symbol, interval and opening time, so the same bar always has the same id. */
     bar_id: Key,
     symbol: Symbol,
-    venue: Word,
+    venue: ShortText,
     interval_ms: Type.Integer({ minimum: 1000, maximum: 31 * 24 * 3_600_000 }),
     opened_at: Time,
     open: Decimal,

@@ -5,7 +5,7 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { ScopeName } from './memory.ts';
-import { closed, Count, Span, Text, Who } from './words.ts';
+import { closed, Count, Span, Text, Identity } from './words.ts';
 
 const Session = Type.Object(
   {
@@ -19,7 +19,7 @@ const Sync = Type.Object(
     /** Default: every scope that both hosts replicate. */
     scope: Type.Optional(ScopeName),
     /** The peer as `host:<realm>/<host>`. Default: all replicas. */
-    peer: Type.Optional(Who),
+    peer: Type.Optional(Identity),
     /** Reports that a stream to `peer` was opened or closed, and starts no sync. */
     connection: Type.Optional(Type.Enum(['opened', 'closed'])),
   },
@@ -27,7 +27,7 @@ const Sync = Type.Object(
 );
 const Synced = Type.Object(
   {
-    peer: Who,
+    peer: Identity,
     scope: ScopeName,
     /** `clean`: at most one side had new operations. `merged`: both had. */
     outcome: Type.Enum(['clean', 'merged', 'refused', 'unequal']),

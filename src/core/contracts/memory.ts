@@ -7,7 +7,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Permille, recordOf, Span, Time, Who, Word } from './words.ts';
+import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './words.ts';
 
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './words.ts';
@@ -52,11 +52,11 @@ const Document = Type.Optional(Bytes(131_072));
 /**
  * Terms for best-effort notifications to running agents. The underlying data is in records, so nothing is lost if one is missed.
  */
-const notice = { durability: 'ephemeral', journal: 'window' } as const;
+const notificationTerms = { durability: 'ephemeral', journal: 'window' } as const;
 /** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
 const instance = Type.Optional(Key);
-const list = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
-const or = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
+const optionalArray = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
+const nullable = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 
 /** The materialized form of a memory, for indexing and display. The actor derives it from the signed operations. */
 export interface EngramRecord {
@@ -115,12 +115,12 @@ const assertion = {
   status: Type.Optional(Status),
   validFrom: Type.Optional(Time),
   validTo: Type.Optional(Time),
-  tags: list(Tag, 32),
-  links: list(Link, 64),
+  tags: optionalArray(Tag, 32),
+  links: optionalArray(Link, 64),
   /** The memories that this one is derived from. */
-  sources: list(EngramId, 64),
+  sources: optionalArray(EngramId, 64),
 };
-const fact = { subject: Type.Optional(Word), relation: Type.Optional(Tag), object: Type.Optional(Word) };
+const fact = { subject: Type.Optional(ShortText), relation: Type.Optional(Tag), object: Type.Optional(ShortText) };
 
 const Learn = Type.Object(
   {
@@ -147,7 +147,7 @@ const Experience = Type.Object(
   closed,
 );
 const Attend = Type.Object(
-  { instance, text: Text, /** How long to keep it. Default: ten minutes. */ keep: Type.Optional(Span), links: list(Link, 64) },
+  { instance, text: Text, /** How long to keep it. Default: ten minutes. */ keep: Type.Optional(Span), links: optionalArray(Link, 64) },
   closed,
 );
 const Revise = Type.Object(
@@ -158,9 +158,9 @@ const Revise = Type.Object(
 export type Revision = Omit<Static<typeof Revise>, 'id'>;
 const Refine = Type.Object({ skill: EngramId, instance, text: Text, ...assertion }, closed);
 const Tried = Type.Object({ skill: EngramId, instance, succeeded: Type.Boolean() }, closed);
-const One = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);
+const MemoryRef = Type.Object({ id: EngramId, instance, reason: Type.Optional(Text) }, closed);
 const Erase = Type.Object(
-  { ...One.properties, /** If false, its copies are kept. Default: true. */ copies: Type.Optional(Type.Boolean()) },
+  { ...MemoryRef.properties, /** If false, its copies are kept. Default: true. */ copies: Type.Optional(Type.Boolean()) },
   closed,
 );
 const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Type.Boolean()) }, closed);
@@ -168,12 +168,12 @@ const Archive = Type.Object({ id: EngramId, instance, archived: Type.Optional(Ty
 const Transform = Type.Object(
   {
     /** Fields that are left out. */
-    drop: list(Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']), 8),
+    drop: optionalArray(Type.Enum(['subject', 'relation', 'object', 'tags', 'links', 'events', 'document', 'author']), 8),
     /**
      * Words that are replaced by `[redacted]`, ignoring case, accents and Unicode form. A document is opaque and cannot be
      * redacted, so it is left out whenever redaction is requested.
      */
-    redact: list(Word, 256),
+    redact: optionalArray(ShortText, 256),
     /** Also redacts email addresses, telephone numbers, network addresses and card numbers. */
     personal: Type.Optional(Type.Boolean()),
   },
@@ -203,15 +203,15 @@ const Import = Type.Object(
     /** The id in the exporting memory, or a hash of the content. */
     key: Key,
     at: Type.Optional(Time),
-    author: Type.Optional(Who),
+    author: Type.Optional(Identity),
     authority: Type.Optional(Permille),
     document: Type.Optional(Bytes(196_608)),
     origin: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
     // Revisions add to these lists, so they can be longer than in one `learn`.
-    tags: list(Tag, 1024),
-    links: list(Link, 1024),
-    sources: list(EngramId, 1024),
-    events: list(Type.Object({ ...EpisodeEvent.properties, author: Type.Optional(Who) }, closed), 4096),
+    tags: optionalArray(Tag, 1024),
+    links: optionalArray(Link, 1024),
+    sources: optionalArray(EngramId, 1024),
+    events: optionalArray(Type.Object({ ...EpisodeEvent.properties, author: Type.Optional(Identity) }, closed), 4096),
     archived: Type.Optional(Type.Boolean()),
     succeeded: Type.Optional(Count),
     failed: Type.Optional(Count),
@@ -226,7 +226,7 @@ export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.int
 export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
 export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);
-export const RetractIntent: Contract<Static<typeof One>> = builtInContract('memory.intent.retract.v1', One);
+export const RetractIntent: Contract<Static<typeof MemoryRef>> = builtInContract('memory.intent.retract.v1', MemoryRef);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
 /**
  * Erases a memory's content on every replica, along with its copies and the memories that it was consolidated from. Proof that it
@@ -243,11 +243,11 @@ const Recall = Type.Object(
     instance,
     /** The search text. Without it, the newest memories are returned. */
     text: Type.Optional(Type.String({ maxLength: QUERY_CHARS_MAX })),
-    scopes: list(ScopeName, 64),
-    types: list(MemoryType, 4),
-    status: list(Status, 5),
-    authors: list(Who, 64),
-    tags: list(Tag, 32),
+    scopes: optionalArray(ScopeName, 64),
+    types: optionalArray(MemoryType, 4),
+    status: optionalArray(Status, 5),
+    authors: optionalArray(Identity, 64),
+    tags: optionalArray(Tag, 32),
     /** The minimum effective confidence. */
     confidenceMin: Type.Optional(Permille),
     since: Type.Optional(Time),
@@ -287,9 +287,9 @@ const Remembered = Type.Object(
     scope: ScopeName,
     type: MemoryType,
     text: Type.String({ maxLength: TEXT_CHARS_MAX }),
-    author: Who,
+    author: Identity,
     /** The original author, if this memory was adopted from another agent. */
-    from: Type.Optional(Who),
+    from: Type.Optional(Identity),
     status: Status,
     /** The effective confidence: the asserted value, capped by authority and weighted by trust. */
     confidence: Permille,
@@ -368,7 +368,7 @@ export type ConflictKind = (typeof CONFLICT_KINDS)[number];
 const Side = Type.Object(
   {
     id: EngramId,
-    author: Who,
+    author: Identity,
     text: Type.String({ maxLength: TEXT_CHARS_MAX }),
     confidence: Permille,
     at: Time,
@@ -389,8 +389,8 @@ const Conflict = Type.Object(
     /** Newest first. */
     sides: Type.Array(Side, { minItems: 2, maxItems: 16 }),
     /** Set if a person has been asked to decide. Without an answer by `until`, all sides are kept. */
-    question: or(
-      Type.Object({ text: Type.String({ maxLength: 2048 }), options: Type.Array(Word, { maxItems: 16 }), until: Time }, closed),
+    question: nullable(
+      Type.Object({ text: Type.String({ maxLength: 2048 }), options: Type.Array(ShortText, { maxItems: 16 }), until: Time }, closed),
     ),
   },
   closed,
@@ -420,16 +420,16 @@ const Verdict = Type.Union([
 ]);
 export type Verdict = Static<typeof Verdict>;
 const Resolve = Type.Object({ conflict: Key, verdict: Verdict }, closed);
-const Resolved = Type.Object({ conflict: Key, scope: ScopeName, by: Who, how: Word }, closed);
-export const ConflictEvent: Contract<Conflict> = builtInContract('memory.event.conflict.v1', Conflict, notice);
+const Resolved = Type.Object({ conflict: Key, scope: ScopeName, by: Identity, how: ShortText }, closed);
+export const ConflictEvent: Contract<Conflict> = builtInContract('memory.event.conflict.v1', Conflict, notificationTerms);
 export const ResolveIntent: Contract<Static<typeof Resolve>> = builtInContract('memory.intent.resolve.v1', Resolve);
-export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract('memory.event.resolved.v1', Resolved, notice);
+export const ResolvedEvent: Contract<Static<typeof Resolved>> = builtInContract('memory.event.resolved.v1', Resolved, notificationTerms);
 export type Resolved = Static<typeof Resolved>;
 
 /** An operator declares which host an agent runs on. */
 export const MeetIntent: Contract<{ agent: string; host: string }> = builtInContract(
   'memory.intent.meet.v1',
-  Type.Object({ agent: Who, host: Who }, closed),
+  Type.Object({ agent: Identity, host: Identity }, closed),
 );
 
 const Permission = Type.Enum(['read', 'write']);
@@ -437,7 +437,7 @@ const Share = Type.Object(
   {
     ids: Type.Array(EngramId, { minItems: 1, maxItems: 32 }),
     instance,
-    with: Who,
+    with: Identity,
     permission: Permission,
     transform: Type.Optional(Transform),
   },
@@ -449,18 +449,18 @@ const SharedEngram = Type.Object(
     scope: ScopeName,
     type: MemoryType,
     text: Text,
-    subject: or(Word),
-    relation: or(Tag),
-    object: or(Word),
+    subject: nullable(ShortText),
+    relation: nullable(Tag),
+    object: nullable(ShortText),
     tags: Type.Array(Tag, { maxItems: 32 }),
-    author: Who,
+    author: Identity,
     status: Status,
     confidence: Permille,
     authority: Permille,
-    validFrom: Type.Optional(or(Time)),
-    validTo: Type.Optional(or(Time)),
-    links: list(Link, 1024),
-    events: list(EpisodeEvent, 1024),
+    validFrom: Type.Optional(nullable(Time)),
+    validTo: Type.Optional(nullable(Time)),
+    links: optionalArray(Link, 1024),
+    events: optionalArray(EpisodeEvent, 1024),
     document: Document,
   },
   closed,
@@ -469,16 +469,16 @@ export type SharedEngram = Static<typeof SharedEngram>;
 const Offered = Type.Object(
   {
     share: Key,
-    from: Who,
-    with: Who,
+    from: Identity,
+    with: Identity,
     permission: Permission,
     engrams: Type.Array(SharedEngram, { maxItems: 32 }),
     /** Memories that this share offered earlier and now withdraws. */
-    gone: list(EngramId, 32),
+    gone: optionalArray(EngramId, 32),
   },
   closed,
 );
-const AcceptShare = Type.Object({ share: Key, from: Who, trust: Permille, scope: Type.Optional(ScopeName), instance }, closed);
+const AcceptShare = Type.Object({ share: Key, from: Identity, trust: Permille, scope: Type.Optional(ScopeName), instance }, closed);
 export const ShareIntent: Contract<Static<typeof Share>> = builtInContract('memory.intent.share.v1', Share);
 /** Sent from the sharing agent's host to the recipient's host. */
 export const SharedEvent: Contract<Static<typeof Offered>> = builtInContract('memory.event.shared.v1', Offered, {
@@ -489,10 +489,10 @@ export const AcceptShareIntent: Contract<Static<typeof AcceptShare>> = builtInCo
   AcceptShare,
 );
 
-const Tell = Type.Object({ to: Who, text: Text, /** The question that this answers. */ question: Type.Optional(Key) }, closed);
-const Ask = Type.Object({ to: Who, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) }, closed);
-const Told = Type.Object(
-  { from: Who, to: Who, text: Text, question: or(Key), /** The deadline for answering a question. */ until: or(Time) },
+const Tell = Type.Object({ to: Identity, text: Text, /** The question that this answers. */ question: Type.Optional(Key) }, closed);
+const Ask = Type.Object({ to: Identity, question: Text, /** Default: 30 s. */ timeout: Type.Optional(Span) }, closed);
+const AgentMessage = Type.Object(
+  { from: Identity, to: Identity, text: Text, question: nullable(Key), /** The deadline for answering a question. */ until: nullable(Time) },
   closed,
 );
 const Broadcast = Type.Object({ federation: Key, text: Text }, closed);
@@ -500,14 +500,14 @@ export const TellIntent: Contract<Static<typeof Tell>> = builtInContract('memory
 export const AskIntent: Contract<Static<typeof Ask>> = builtInContract('memory.intent.ask.v1', Ask);
 export const BroadcastIntent: Contract<Static<typeof Broadcast>> = builtInContract('memory.intent.broadcast.v1', Broadcast);
 /** Carries a direct message between the hosts of two agents: a statement, a question with a deadline, or an answer. */
-export const ToldEvent: Contract<Static<typeof Told>> = builtInContract('memory.event.told.v1', Told);
+export const ToldEvent: Contract<Static<typeof AgentMessage>> = builtInContract('memory.event.told.v1', AgentMessage);
 const Heard = Type.Object(
-  { from: Who, /** Null if the question timed out. */ text: or(Text), question: or(Key), until: or(Time) },
+  { from: Identity, /** Null if the question timed out. */ text: nullable(Text), question: nullable(Key), until: nullable(Time) },
   closed,
 );
 export type Heard = Static<typeof Heard>;
 /** Delivers a direct message from a host to its own agent. */
-export const HeardEvent: Contract<Heard> = builtInContract('memory.event.heard.v1', Heard, notice);
+export const HeardEvent: Contract<Heard> = builtInContract('memory.event.heard.v1', Heard, notificationTerms);
 
 /** The host of a `relay` stores and forwards a scope, but cannot read it if it is encrypted. */
 export const ROLES = ['leader', 'member', 'observer', 'relay'] as const;
@@ -516,20 +516,20 @@ const Role = Type.Unsafe<FederationRole>(Type.Enum([...ROLES]));
 const PublicKey = Type.String({ pattern: '^[0-9a-f]{64}$' });
 const Member = Type.Object(
   {
-    agent: Who,
-    host: Who,
+    agent: Identity,
+    host: Identity,
     key: PublicKey,
     /** The X25519 public key with which the keys of an encrypted scope are wrapped for this member's host. */
     box: Type.Optional(PublicKey),
     role: Role,
     trust: Permille,
-    region: or(Tag),
+    region: nullable(Tag),
   },
   closed,
 );
 export type FederationMember = Static<typeof Member>;
 
-const Replica = Type.Object({ host: Who, key: PublicKey, region: or(Tag) }, closed);
+const Replica = Type.Object({ host: Identity, key: PublicKey, region: nullable(Tag) }, closed);
 export type Replica = Static<typeof Replica>;
 const Partition = Type.Union([
   Type.Object({ by: Type.Literal('hash'), count: Type.Integer({ minimum: 2, maximum: 1024 }) }, closed),
@@ -541,31 +541,31 @@ const Partition = Type.Union([
 ]);
 export type Partition = Static<typeof Partition>;
 /** How a scope is placed on hosts. Omitted fields keep their current values. */
-const placing = {
+const placementFields = {
   /**
    * The replication factor, including this host. Other hosts take over when a replica is down. Null (the default) means all
    * hosts.
    */
-  factor: Type.Optional(or(Type.Integer({ minimum: 1, maximum: 1000 }))),
+  factor: Type.Optional(nullable(Type.Integer({ minimum: 1, maximum: 1000 }))),
   /** `symmetric` (the default): every host writes. `primary`: one host writes, with failover to the next. */
   strategy: Type.Optional(Type.Enum(['symmetric', 'primary'])),
   /**
    * Splits the scope into partitions, each a scope of its own on `factor` hosts. With null, new memories go into the scope
    * itself.
    */
-  partition: Type.Optional(or(Partition)),
+  partition: Type.Optional(nullable(Partition)),
 };
-export type Placing = Pick<Replicate, keyof typeof placing>;
+export type Placing = Pick<Replicate, keyof typeof placementFields>;
 const Replicate = Type.Object(
   {
     scope: ScopeName,
     /** The other hosts that replicate the scope. */
     replicas: Type.Array(Replica, { maxItems: 1000 }),
     /** Public keys of writers that this host does not sync with directly. Their operations are accepted from any peer. */
-    authors: list(PublicKey, 1000),
+    authors: optionalArray(PublicKey, 1000),
     /** The region that the data must not leave, or null for no restriction. If omitted, the current setting is kept. */
-    region: Type.Optional(or(Tag)),
-    ...placing,
+    region: Type.Optional(nullable(Tag)),
+    ...placementFields,
   },
   closed,
 );
@@ -575,7 +575,7 @@ export const ReplicateIntent: Contract<Replicate> = builtInContract('memory.inte
 /** How much other agents' memories are trusted. Numbers are in thousandths, and times in ms. */
 const TrustRules = Type.Union([
   Type.Object({ model: Type.Literal('uniform'), trust: Permille }, closed),
-  Type.Object({ model: Type.Literal('per-agent'), agents: recordOf<number>(Permille), otherwise: Permille }, closed),
+  Type.Object({ model: Type.Literal('per-agent'), agents: recordSchema<number>(Permille), otherwise: Permille }, closed),
   Type.Object(
     { model: Type.Literal('reputation'), initial: Permille, decay: Permille, boost: Permille, penalty: Permille, bucket: Span },
     closed,
@@ -585,17 +585,17 @@ const TrustRules = Type.Union([
    * EigenTrust: global trust computed from the agents' ratings of each other, seeded by `pretrusted`. The most trusted agent gets
    * 1000.
    */
-  Type.Object({ model: Type.Literal('eigen-trust'), pretrusted: Type.Array(Who, { minItems: 1, maxItems: 64 }) }, closed),
+  Type.Object({ model: Type.Literal('eigen-trust'), pretrusted: Type.Array(Identity, { minItems: 1, maxItems: 64 }) }, closed),
 ]);
 export type TrustRules = Static<typeof TrustRules>;
 const Federate = Type.Object(
   {
     name: Type.String({ pattern: '^[a-z0-9][a-z0-9-]{0,62}$' }),
     /** The agents that may join, besides the founder. */
-    members: Type.Array(Type.Object({ agent: Who, role: Role, trust: Permille }, closed), { maxItems: 256 }),
+    members: Type.Array(Type.Object({ agent: Identity, role: Role, trust: Permille }, closed), { maxItems: 256 }),
     trust: TrustRules,
-    region: Type.Optional(or(Tag)),
-    ...placing,
+    region: Type.Optional(nullable(Tag)),
+    ...placementFields,
     /**
      * Encrypts the content so that only members can read it. New members can read `all` of it, or only what is written `later`.
      */
@@ -609,27 +609,27 @@ const Join = Type.Object(
     federation: Key,
     role: Role,
     /** The host of the federation's leader. By default it is found by discovery. */
-    via: Type.Optional(Who),
+    via: Type.Optional(Identity),
   },
   closed,
 );
 /** A request to join, sent from the applicant's host to the leader's host. */
 const Application = Type.Object({ federation: Key, member: Member }, closed);
-const Joined = Type.Object({ federation: Key, agent: Who, accepted: Type.Boolean(), reason: or(Word), region: or(Tag) }, closed);
+const Joined = Type.Object({ federation: Key, agent: Identity, accepted: Type.Boolean(), reason: nullable(ShortText), region: nullable(Tag) }, closed);
 export type Joined = Static<typeof Joined>;
-const Leave = Type.Object({ federation: Key, agent: Type.Optional(Who) }, closed);
+const Leave = Type.Object({ federation: Key, agent: Type.Optional(Identity) }, closed);
 const Govern = Type.Object(
   {
     federation: Key,
     change: Type.Union([
       /** Allows an agent to join, or changes the role of an existing member. */
-      Type.Object({ invite: Who, role: Role, trust: Permille }, closed),
+      Type.Object({ invite: Identity, role: Role, trust: Permille }, closed),
       /** Adds a member directly, with keys that were exchanged out of band. This also lets one agent act from several hosts. */
       Type.Object({ admit: Member }, closed),
       /**
        * Revokes an agent or one host. Its writes that others had already received remain valid, and all later ones are ignored.
        */
-      Type.Object({ revoke: Who }, closed),
+      Type.Object({ revoke: Identity }, closed),
       Type.Object({ trust: TrustRules }, closed),
       /** Rotates an encrypted federation's key. Earlier content stays readable with the old key. */
       Type.Object({ rekey: Type.Literal(true) }, closed),
@@ -643,7 +643,7 @@ export const ApplyIntent: Contract<Static<typeof Application>> = builtInContract
 /** The reply to a request to join, sent from the leader's host to the applicant's host. */
 export const JoinedEvent: Contract<Joined> = builtInContract('memory.event.joined.v1', Joined);
 /** Forwards that reply to the agent itself and to any listeners. */
-export const AdmittedEvent: Contract<Joined> = builtInContract('memory.event.admitted.v1', Joined, notice);
+export const AdmittedEvent: Contract<Joined> = builtInContract('memory.event.admitted.v1', Joined, notificationTerms);
 export const LeaveIntent: Contract<Static<typeof Leave>> = builtInContract('memory.intent.leave.v1', Leave);
 export const GovernIntent: Contract<Static<typeof Govern>> = builtInContract('memory.intent.govern.v1', Govern);
 
@@ -657,20 +657,20 @@ const Verify = Type.Object(
  */
 export const VerifyIntent: Contract<Static<typeof Verify>> = builtInContract('memory.intent.verify.v1', Verify);
 
-const soft = { durability: 'ephemeral', journal: 'none' } as const;
+const bestEffortTerms = { durability: 'ephemeral', journal: 'none' } as const;
 
 /** The operation logs that a replica knows of and their lengths. Gossiping these reveals operations that a peer withholds. */
 const Heads = Type.Object({ scope: ScopeName, heads: Bytes(65_536) }, closed);
-export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memory.state.heads.v1', Heads, soft);
+export const HeadsState: Contract<Static<typeof Heads>> = builtInContract('memory.state.heads.v1', Heads, bestEffortTerms);
 
 const Snapshot = Type.Object({ scope: ScopeName, part: Count }, closed);
 const SnapshotPart = Type.Object({ scope: ScopeName, part: Count, of: Count, bytes: Bytes(262_144) }, closed);
 /** Requests one part of a snapshot. Sent by a replica that lacks operations which the others have compacted. */
-export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract('memory.intent.snapshot.v1', Snapshot, soft);
+export const SnapshotIntent: Contract<Static<typeof Snapshot>> = builtInContract('memory.intent.snapshot.v1', Snapshot, bestEffortTerms);
 export const SnapshotEvent: Contract<Static<typeof SnapshotPart>> = builtInContract(
   'memory.event.snapshot.v1',
   SnapshotPart,
-  soft,
+  bestEffortTerms,
 );
 
 /**
@@ -685,5 +685,5 @@ const Await = Type.Object(
 const Reached = Type.Object({ token: EngramId, reached: Type.Boolean(), held: Count, of: Count }, closed);
 export type Reached = Static<typeof Reached>;
 /** Requests a `ReachedEvent` when a write has reached the consistency level, or when the wait times out. */
-export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract('memory.intent.await.v1', Await, soft);
-export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract('memory.event.reached.v1', Reached, soft);
+export const AwaitIntent: Contract<Static<typeof Await>> = builtInContract('memory.intent.await.v1', Await, bestEffortTerms);
+export const ReachedEvent: Contract<Static<typeof Reached>> = builtInContract('memory.event.reached.v1', Reached, bestEffortTerms);

@@ -11,7 +11,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Permille, Span, Text, Time, Who, Word } from './words.ts';
+import { closed, Count, Key, Permille, Span, Text, Time, Identity, ShortText } from './words.ts';
 
 /** The most rows in one message. 30,000 agents then take eight messages, and none takes over a millisecond to handle. */
 export const ROWS_MAX = 4_096;
@@ -29,7 +29,7 @@ const Signed = Type.Integer({ minimum: -2_147_483_648, maximum: 2_147_483_647 })
 const Column = Type.Array(Count, { maxItems: ROWS_MAX });
 const Classes = Type.Array(Type.Enum(['A', 'B', 'C', 'D', 'E', 'F']), { maxItems: 6 });
 const Units = Type.Integer({ minimum: 0, maximum: 32_768 });
-export const MeshVerb = Type.Enum(['observe', 'orient', 'decide', 'act', 'record', 'sync']);
+export const MeshCommand = Type.Enum(['observe', 'orient', 'decide', 'act', 'record', 'sync']);
 
 /**
  * When agents that run a module commit. Absent: at `target`, without a decision.
@@ -73,7 +73,7 @@ const Where = Type.Object(
   closed,
 );
 const Needs = Type.Array(
-  Type.Object({ capability: Word, level: Type.Optional(Type.Integer({ minimum: 1, maximum: 8 })) }, closed),
+  Type.Object({ capability: ShortText, level: Type.Optional(Type.Integer({ minimum: 1, maximum: 8 })) }, closed),
   { maxItems: 16 },
 );
 
@@ -88,7 +88,7 @@ const Begin = Type.Object(
      * payload's `before`.
      */
     stages: Type.Optional(Type.Array(Needs, { minItems: 1, maxItems: 16 })),
-    verb: MeshVerb,
+    verb: MeshCommand,
     payload: Type.Unknown(),
     /**
      * The payload's relative cost: 0 is normal and 4 is heavy. For class D (GPU) agents, the prompt's `tokens` give a better
@@ -113,7 +113,7 @@ const Begin = Type.Object(
      */
     waits_ms: Type.Optional(Span),
     /** The person who approved the operation, if the mesh's current mode requires approval. */
-    approved_by: Type.Optional(Who),
+    approved_by: Type.Optional(Identity),
     timing: Type.Optional(Timing),
     /** The minimum time to wait for the slowest agents after the quorum is reached. Default: until the deadline. */
     grace_ms: Type.Optional(Span),
@@ -141,7 +141,7 @@ const Instruct = Type.Object(
     tau: Permille,
     weight: Units,
     tokens: Units,
-    verb: MeshVerb,
+    verb: MeshCommand,
     payload: Type.Unknown(),
     where: Where,
     needs: Type.Optional(Needs),
@@ -162,7 +162,7 @@ const Prepare = Type.Object(
     target: Time,
     window_ms: Span,
     sent: Time,
-    verb: MeshVerb,
+    verb: MeshCommand,
     payload: Type.Unknown(),
     weight: Units,
     tokens: Units,
@@ -295,7 +295,7 @@ export type Tally = Static<typeof Tally>;
 
 const Phase = Type.Object(
   {
-    name: Word,
+    name: ShortText,
     status: Type.Enum(['SUCCESS', 'PARTIAL', 'ABORTED']),
     target: Time,
     took_ms: Span,
@@ -334,19 +334,19 @@ const Result = Type.Object(
 );
 export type Result = Static<typeof Result>;
 
-const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
+const lightweightTerms = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
 /** Has no idempotency key, because a repeated request must reach the actor, which replies with the operation's result again. */
 export const BeginIntent: Contract<Begin> = builtInContract('mesh.intent.begin.v1', Begin);
 export const InstructIntent: Contract<Instruct> = builtInContract('mesh.intent.instruct.v1', Instruct, {
-  ...light,
+  ...lightweightTerms,
   journal: 'window',
 });
-export const PrepareIntent: Contract<Prepare> = builtInContract('mesh.intent.prepare.v1', Prepare, light);
-export const PreparedEvent: Contract<Prepared> = builtInContract('mesh.event.prepared.v1', Prepared, light);
-export const CommittedEvent: Contract<Committed> = builtInContract('mesh.event.committed.v1', Committed, light);
-export const RecountIntent: Contract<Recount> = builtInContract('mesh.intent.recount.v1', Recount, light);
-export const TurnIntent: Contract<Turn> = builtInContract('mesh.intent.turn.v1', Turn, { ...light, journal: 'window' });
-export const RetimeIntent: Contract<Retime> = builtInContract('mesh.intent.retime.v1', Retime, light);
-export const TallyEvent: Contract<Tally> = builtInContract('mesh.event.tally.v1', Tally, light);
+export const PrepareIntent: Contract<Prepare> = builtInContract('mesh.intent.prepare.v1', Prepare, lightweightTerms);
+export const PreparedEvent: Contract<Prepared> = builtInContract('mesh.event.prepared.v1', Prepared, lightweightTerms);
+export const CommittedEvent: Contract<Committed> = builtInContract('mesh.event.committed.v1', Committed, lightweightTerms);
+export const RecountIntent: Contract<Recount> = builtInContract('mesh.intent.recount.v1', Recount, lightweightTerms);
+export const TurnIntent: Contract<Turn> = builtInContract('mesh.intent.turn.v1', Turn, { ...lightweightTerms, journal: 'window' });
+export const RetimeIntent: Contract<Retime> = builtInContract('mesh.intent.retime.v1', Retime, lightweightTerms);
+export const TallyEvent: Contract<Tally> = builtInContract('mesh.event.tally.v1', Tally, lightweightTerms);
 export const ResultEvent: Contract<Result> = builtInContract('mesh.event.result.v1', Result);

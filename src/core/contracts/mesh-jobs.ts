@@ -6,9 +6,9 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Agent } from './mesh-arrival.ts';
-import { closed, Count, Key, Text, Time, Who, Word } from './words.ts';
+import { closed, Count, Key, Text, Time, Identity, ShortText } from './words.ts';
 
-const Capabilities = Type.Array(Word, { maxItems: 32 });
+const Capabilities = Type.Array(ShortText, { maxItems: 32 });
 const Minute = Type.Integer({ minimum: 0, maximum: 1_440 });
 /**
  * The current offset of local time from UTC, in minutes. The sender supplies it, because actors know no time zones or daylight
@@ -19,7 +19,7 @@ const Day = Type.Integer({ minimum: 0, maximum: 6 });
 
 const OnCall = Type.Object(
   {
-    name: Word,
+    name: ShortText,
     agent: Agent,
     /** The capabilities for which this person may be asked. */
     capabilities: Capabilities,
@@ -41,7 +41,7 @@ export type OnCall = Static<typeof OnCall>;
 const Assign = Type.Object(
   {
     text: Text,
-    capability: Word,
+    capability: ShortText,
     /** The agent whose program does the job. If absent, a person is asked. */
     agent: Type.Optional(Agent),
     /** Asks everyone on call at once instead of one after another. */
@@ -50,13 +50,13 @@ const Assign = Type.Object(
     scopes: Type.Array(Key, { maxItems: 8 }),
     answer_by: Time,
     offset_min: Offset,
-    by: Who,
+    by: Identity,
   },
   closed,
 );
 export type Assign = Static<typeof Assign>;
 
-const Answer = Type.Object({ job: Count, answer: Text, by: Word }, closed);
+const Answer = Type.Object({ job: Count, answer: Text, by: ShortText }, closed);
 export type Answer = Static<typeof Answer>;
 const Cancel = Type.Object({ job: Count }, closed);
 

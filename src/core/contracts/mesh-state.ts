@@ -9,7 +9,7 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Agent, Agents, ROWS_MAX } from './mesh-arrival.ts';
-import { closed, Count, Key, Text, Time, Who, Word } from './words.ts';
+import { closed, Count, Key, Text, Time, Identity, ShortText } from './words.ts';
 
 const SECTORS_MAX = 4_096;
 const Column = Type.Array(Count, { maxItems: ROWS_MAX });
@@ -156,7 +156,7 @@ const RegionState = Type.Object(
     /** The capabilities that an operator has excluded for a class, such as `D from inference`. */
     excluded: Type.Optional(Type.Array(Text, { maxItems: 256 })),
     /** The agent with the smallest impedance for each capability. */
-    best: Type.Array(Type.Object({ capability: Word, agent: Agent, score: Count }, closed), { maxItems: 64 }),
+    best: Type.Array(Type.Object({ capability: ShortText, agent: Agent, score: Count }, closed), { maxItems: 64 }),
   },
   closed,
 );
@@ -173,7 +173,7 @@ const Conflict = Type.Object(
     /** The first 32 bits of the hash of the agent's context. */
     context: Count,
     /** For `CAPABILITY_MISMATCH`, the capability that was requested. */
-    capability: Type.Optional(Word),
+    capability: Type.Optional(ShortText),
   },
   closed,
 );
@@ -183,7 +183,7 @@ export type Conflicts = Static<typeof Conflicts>;
 
 /** A coordinator escalates a problem that one sector cannot resolve or that affects the whole mesh. */
 const Escalated = Type.Object(
-  { coordinator: Count, id: Key, at: Time, subject: Word, priority: Count, reason: Text, resolve_by: Time },
+  { coordinator: Count, id: Key, at: Time, subject: ShortText, priority: Count, reason: Text, resolve_by: Time },
   closed,
 );
 export type Escalated = Static<typeof Escalated>;
@@ -225,8 +225,8 @@ const Operate = Type.Object(
     ]),
     /** `mesh`, `sector/7`, `cluster/74`, `agent/812`, `class/E`, `conflict/<id>`. */
     target: Key,
-    by: Who,
-    capability: Type.Optional(Word),
+    by: Identity,
+    capability: Type.Optional(ShortText),
     count: Type.Optional(Type.Integer({ minimum: 1, maximum: 1_048_576 })),
     agent_class: Type.Optional(Type.Enum(['A', 'B', 'C', 'D', 'E', 'F'])),
     where: Type.Optional(Type.Enum(['existing', 'new'])),
@@ -237,10 +237,10 @@ const Operate = Type.Object(
 );
 export type Operate = Static<typeof Operate>;
 
-const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
+const lightweightTerms = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
-export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1', Pulse, light);
-export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, light);
+export const PulseState: Contract<Pulse> = builtInContract('mesh.state.pulse.v1', Pulse, lightweightTerms);
+export const BeatState: Contract<Beat> = builtInContract('mesh.state.beat.v1', Beat, lightweightTerms);
 export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1', Grow, { idempotency: 'number' });
 /**
  * Each message replaces the previous one. `number` is not used as an idempotency key, because two in the same millisecond share
@@ -248,10 +248,10 @@ export const GrowIntent: Contract<Grow> = builtInContract('mesh.intent.grow.v1',
  */
 export const AdoptIntent: Contract<Adopt> = builtInContract('mesh.intent.adopt.v1', Adopt);
 export const MovedEvent: Contract<Moved> = builtInContract('mesh.event.moved.v1', Moved, { idempotency: 'number' });
-export const HostStateReport: Contract<HostState> = builtInContract('mesh.state.host.v1', HostState, light);
-export const HostEndedEvent: Contract<HostEnded> = builtInContract('mesh.event.host-ended.v1', HostEnded, light);
+export const HostStateReport: Contract<HostState> = builtInContract('mesh.state.host.v1', HostState, lightweightTerms);
+export const HostEndedEvent: Contract<HostEnded> = builtInContract('mesh.event.host-ended.v1', HostEnded, lightweightTerms);
 export const BackedUpEvent: Contract<BackedUp> = builtInContract('mesh.event.backed-up.v1', BackedUp);
-export const RegionStateReport: Contract<RegionState> = builtInContract('mesh.state.region.v1', RegionState, light);
+export const RegionStateReport: Contract<RegionState> = builtInContract('mesh.state.region.v1', RegionState, lightweightTerms);
 export const ConflictEvent: Contract<Conflicts> = builtInContract('mesh.event.conflict.v1', Conflicts);
 export const EscalatedEvent: Contract<Escalated> = builtInContract('mesh.event.escalated.v1', Escalated);
 export const RestoreIntent: Contract<Restore> = builtInContract('mesh.intent.restore.v1', Restore, {

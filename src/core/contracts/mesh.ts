@@ -5,7 +5,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Permille, Sha256, Span, Text, Time, Who, Word } from './words.ts';
+import { closed, Count, Key, Permille, Sha256, Span, Text, Time, Identity, ShortText } from './words.ts';
 
 export * from './mesh-arrival.ts';
 export * from './mesh-jobs.ts';
@@ -34,16 +34,16 @@ const Impedance = Type.Object(
     drift_coefficient: Permille,
     operational_state: Type.Enum(['active', 'degraded', 'offline', 'quarantined']),
     current_context_hash: Sha256,
-    capabilities: Type.Array(Word, { maxItems: 64 }),
+    capabilities: Type.Array(ShortText, { maxItems: 64 }),
   },
   closed,
 );
 
-const Heartbeat = Type.Object({ agent_id: Who, timestamp: Time, impedance: Impedance }, closed);
+const Heartbeat = Type.Object({ agent_id: Identity, timestamp: Time, impedance: Impedance }, closed);
 export type Heartbeat = Static<typeof Heartbeat>;
 
 const Compensation = Type.Object(
-  { agent_id: Who, lead_time_ms: Span, expected_processing_ms: Span, confidence: Permille },
+  { agent_id: Identity, lead_time_ms: Span, expected_processing_ms: Span, confidence: Permille },
   closed,
 );
 
@@ -71,7 +71,7 @@ const ConflictDetail = Type.Object(
 const Acknowledge = Type.Object(
   {
     message_id: Key,
-    agent_id: Who,
+    agent_id: Identity,
     trinary_state: Trinary,
     actual_arrival_time: Time,
     processing_time_ms: Span,
@@ -96,10 +96,10 @@ const Freeze = Type.Object(
   closed,
 );
 
-const light = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
+const lightweightTerms = { durability: 'ephemeral', journal: 'none', signing: 'session', ttlMax: 30_000 } as const;
 
 export const HeartbeatState: Contract<Heartbeat> = builtInContract('mesh.state.heartbeat.v1', Heartbeat, {
-  ...light,
+  ...lightweightTerms,
   orderingKey: 'agent_id',
 });
 export const CoordinateIntent: Contract<Static<typeof Coordinate>> = builtInContract('mesh.intent.coordinate.v1', Coordinate, {
@@ -108,7 +108,7 @@ export const CoordinateIntent: Contract<Static<typeof Coordinate>> = builtInCont
   ttlMax: 60_000,
   idempotency: 'message_id',
 });
-export const AcknowledgeEvent: Contract<Acknowledge> = builtInContract('mesh.event.ack.v1', Acknowledge, light);
+export const AcknowledgeEvent: Contract<Acknowledge> = builtInContract('mesh.event.ack.v1', Acknowledge, lightweightTerms);
 export const CircuitEvent: Contract<Static<typeof Circuit>> = builtInContract('mesh.event.circuit.v1', Circuit, {
   orderingKey: 'target_id',
 });

@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, type RefusalReason, REFUSALS, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Who, Word } from './words.ts';
+import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Identity, ShortText } from './words.ts';
 
 const Scope = Type.Object(
   {
@@ -23,7 +23,7 @@ const Halt = Type.Object(
     level: Type.Enum(['REDUCING', 'HALTED', 'KILLED']),
     /** Increments for each scope. A resume for an older epoch has no effect. */
     epoch: Count,
-    issued_by: Who,
+    issued_by: Identity,
     reason: Text,
     /** Where to save state for the post-mortem. */
     preserve_state_to: Type.Optional(Type.String({ minLength: 1, maxLength: 1024 })),
@@ -41,17 +41,17 @@ const Resume = Type.Object(
     /** The percentage of the scope to resume at this stage, such as 10, 50 or 100. */
     stage: Type.Integer({ minimum: 1, maximum: 100 }),
     /** The m-of-n approvals. Each role signs with its own key. */
-    approvals: Type.Array(Type.Object({ role: Word, signer: Who, signature: Signature }, closed), { minItems: 1, maxItems: 16 }),
+    approvals: Type.Array(Type.Object({ role: ShortText, signer: Identity, signature: Signature }, closed), { minItems: 1, maxItems: 16 }),
   },
   closed,
 );
 
 const Entry = Type.Object(
   {
-    agent: Who,
+    agent: Identity,
     /** The message type, or an action name that the agent chose. */
-    action: Word,
-    outcome: Word,
+    action: ShortText,
+    outcome: ShortText,
     policy_hash: Type.Optional(Sha256),
     detail: Text,
     at: Time,
@@ -62,9 +62,9 @@ const Entry = Type.Object(
 const reasons = Object.keys(REFUSALS) as RefusalReason[];
 const Letter = Type.Object(
   {
-    agent: Who,
+    agent: Identity,
     /** The contract of the failed message. */
-    contract: Word,
+    contract: ShortText,
     reason: Type.Enum(reasons),
     detail: Text,
     /** The original message in base64. */
@@ -78,7 +78,7 @@ const Letter = Type.Object(
 const Alert = Type.Object(
   {
     /** The name of the alert rule, such as `dead-letters`. */
-    rule: Word,
+    rule: ShortText,
     severity: Type.Enum(['page', 'ticket']),
     state: Type.Enum(['firing', 'resolved']),
     /** Prometheus-style labels that distinguish alerts of one rule, such as `{contract="x"}`. Empty if the rule has none. */
@@ -93,7 +93,7 @@ export type Alert = Static<typeof Alert>;
 /** An alert started firing or was resolved. */
 export const AlertEvent: Contract<Alert> = builtInContract('system.event.alert.v1', Alert);
 
-export type HaltAsked = Static<typeof Halt>;
+export type HaltRequest = Static<typeof Halt>;
 /**
  * Any authorized signer can halt. Halts have no idempotency key, because a redundant halt is safer than one dropped as a
  * duplicate.
@@ -123,7 +123,7 @@ export interface Alias {
   readonly about: string | null;
 }
 
-const FIXED: Readonly<Record<string, string>> = {
+const FIXED_ALIASES: Readonly<Record<string, string>> = {
   'system.halt.intent': HaltIntent.type,
   'system.resume.intent': ResumeIntent.type,
   OFFER: 'fleet.event.offer.v1',
@@ -138,7 +138,7 @@ const FIXED: Readonly<Record<string, string>> = {
   FREEZE: 'mesh.intent.freeze.v1',
 };
 const AGENT = '([a-z0-9_][a-z0-9_-]{0,127})';
-const PER_AGENT: readonly (readonly [form: RegExp, type: string])[] = [
+const PER_AGENT_ALIASES: readonly (readonly [form: RegExp, type: string])[] = [
   [new RegExp(`^audit\\.event\\.${AGENT}$`), AuditEntry.type],
   [new RegExp(`^${AGENT}\\.audit$`), AuditEntry.type],
   [new RegExp(`^dlq\\.${AGENT}$`), DeadLetterNotice.type],
@@ -147,8 +147,8 @@ const PER_AGENT: readonly (readonly [form: RegExp, type: string])[] = [
 
 /** Resolves a legacy name to its contract. Returns null if the name is not an alias. */
 export function resolveAlias(name: string): Alias | null {
-  if (Object.hasOwn(FIXED, name)) return { type: FIXED[name]!, about: null };
-  for (const [form, type] of PER_AGENT) {
+  if (Object.hasOwn(FIXED_ALIASES, name)) return { type: FIXED_ALIASES[name]!, about: null };
+  for (const [form, type] of PER_AGENT_ALIASES) {
     const about = form.exec(name)?.[1];
     if (about !== undefined) return { type, about };
   }
@@ -156,8 +156,8 @@ export function resolveAlias(name: string): Alias | null {
 }
 
 /** The legacy names of a contract. Per-agent names contain the placeholder `<agent>`. */
-export function aliasesOf(type: string): readonly string[] {
-  const fixed = Object.entries(FIXED).flatMap(([name, target]) => (target === type ? [name] : []));
+export function contractAliases(type: string): readonly string[] {
+  const fixed = Object.entries(FIXED_ALIASES).flatMap(([name, target]) => (target === type ? [name] : []));
   if (type === AuditEntry.type) return ['audit.event.<agent>', '<agent>.audit'];
   return type === DeadLetterNotice.type ? ['dlq.<agent>', '<agent>.dlq'] : fixed;
 }

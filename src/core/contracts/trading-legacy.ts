@@ -4,7 +4,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, type ContractTerms, builtInContract, Type } from '../protocol/index.ts';
-import { closed, recordOf } from './words.ts';
+import { closed, recordSchema } from './words.ts';
 
 const symbol = Type.String({ pattern: '^[A-Z0-9_.-]{1,20}$' });
 const side = Type.Enum(['BUY', 'SELL']);
@@ -19,7 +19,7 @@ const Opportunity = Type.Object(
     score: Type.Number({ minimum: -10, maximum: 10 }),
     confidence: share,
     horizon_ms: Type.Integer({ minimum: 1000, maximum: 86_400_000 }),
-    features: recordOf<number>(Type.Number()),
+    features: recordSchema<number>(Type.Number()),
     idempotency_key: Type.String({ minLength: 12, maxLength: 128 }),
     partition_key: Type.Optional(id),
     model_version: Type.Optional(id),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Id } from '../kernel/index.ts';
-import { type Contract, deedOf, makeEnvelope } from '../protocol/index.ts';
+import { type Contract, messageIdentityKey, makeEnvelope } from '../protocol/index.ts';
 import { catalogue } from './catalogue.ts';
 import * as marketdata from './marketdata.ts';
 import * as legacy from './trading-legacy.ts';
@@ -238,7 +238,7 @@ describe('what version 1 could not say and version 2 can', () => {
   it('8: one deed has one key, made of sender, type and its business key', () => {
     const key = (source: string, data: trading.Route): string => {
       const spoken = { id: '1'.repeat(32) as Id, source, time: 0, subject: '', audience: 'agent:desk/venue' };
-      return deedOf(trading.RouteIntent, makeEnvelope(trading.RouteIntent, data, spoken));
+      return messageIdentityKey(trading.RouteIntent, makeEnvelope(trading.RouteIntent, data, spoken));
     };
     const first = key('agent:desk/order', routed());
     expect(key('agent:desk/order', { ...routed(), size: '2' })).toBe(first);

@@ -6,7 +6,7 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Symbol } from './marketdata.ts';
-import { Amount, closed, Decimal, Key, Positive, Ratio, recordOf, Sha256, Signature, Span, Text, Time, Word } from './words.ts';
+import { Amount, closed, Decimal, Key, Positive, Ratio, recordSchema, Sha256, Signature, Span, Text, Time, ShortText } from './words.ts';
 
 const side = Type.Enum(['BUY', 'SELL']);
 /** A machine-readable reason code, such as `stale-quote` or `var-limit`. */
@@ -22,10 +22,10 @@ const Opportunity = Type.Object(
     score: Type.String({ pattern: '^-?([0-9](\\.[0-9]{1,12})?|10(\\.0{1,12})?)$' }),
     confidence: Ratio,
     horizon_ms: Type.Integer({ minimum: 1000, maximum: 86_400_000 }),
-    features: recordOf<string>(Decimal),
+    features: recordSchema<string>(Decimal),
     /** The ids of the ticks and bars that the signal was computed from. */
     inputs: Type.Array(Key, { maxItems: 256 }),
-    model_version: Type.Optional(Word),
+    model_version: Type.Optional(ShortText),
     explanations: Type.Optional(lines),
   },
   closed,
@@ -45,7 +45,7 @@ const Allocate = Type.Object(
     risk_score: Ratio,
     utility: Type.Optional(Decimal),
     constraints: Type.Optional(
-      Type.Object({ leverage: Type.Optional(Amount), var: Type.Optional(Amount), liquidity_tier: Type.Optional(Word) }, closed),
+      Type.Object({ leverage: Type.Optional(Amount), var: Type.Optional(Amount), liquidity_tier: Type.Optional(ShortText) }, closed),
     ),
   },
   closed,
@@ -60,7 +60,7 @@ const Trim = Type.Object(
     after: Decimal,
     reason_code: reason,
     /** The strictest limit that applied. */
-    limit: Type.Optional(Word),
+    limit: Type.Optional(ShortText),
   },
   closed,
 );
@@ -76,7 +76,7 @@ const RiskContext = Type.Object(
     risk_level: Type.Enum(['LOW', 'MEDIUM', 'HIGH', 'CRITICAL']),
     trims: Type.Array(Trim, { maxItems: 256 }),
     breach_flags: Type.Optional(Type.Array(reason, { maxItems: 64 })),
-    policy_version: Type.Optional(Word),
+    policy_version: Type.Optional(ShortText),
   },
   closed,
 );
@@ -94,7 +94,7 @@ const Route = Type.Object(
     side,
     size: Positive,
     time_in_force: Type.Enum(['IOC', 'FOK', 'GTC', 'DAY']),
-    routing_plan: Type.Array(Type.Object({ venue: Word, weight: Amount }, closed), { minItems: 1, maxItems: 64 }),
+    routing_plan: Type.Array(Type.Object({ venue: ShortText, weight: Amount }, closed), { minItems: 1, maxItems: 64 }),
     approval: Approval,
     price_limit: Type.Optional(Decimal),
     risk_score: Type.Optional(Ratio),
@@ -118,7 +118,7 @@ const Fill = Type.Object(
     side,
     filled_size: Amount,
     price: Decimal,
-    venue: Word,
+    venue: ShortText,
     latency_ms: Span,
     /** The profit and loss of this fill, by component. */
     pnl: Type.Object({ realised: Decimal, unrealised: Decimal, fees: Decimal }, closed),
@@ -136,7 +136,7 @@ const Alert = Type.Object(
     order_id: Key,
     symbol: Symbol,
     severity: Type.Enum(['INFO', 'WARN', 'CRITICAL']),
-    rule_id: Word,
+    rule_id: ShortText,
     description: Text,
     remediation_required: Type.Optional(Type.Boolean()),
     attachments: Type.Optional(lines),
@@ -149,7 +149,7 @@ const Snapshot = Type.Object(
     snapshot_id: Key,
     generated_at: Time,
     metrics: Type.Object({ pnl: Decimal, drawdown_pct: Decimal, sharpe: Decimal, exposure: Decimal }, closed),
-    audience: Type.Array(Type.Object({ role: Word, channel: Word }, closed), { maxItems: 64 }),
+    audience: Type.Array(Type.Object({ role: ShortText, channel: ShortText }, closed), { maxItems: 64 }),
     pii_scope: Type.Enum(['NONE', 'MASKED', 'FULL']),
   },
   closed,

@@ -24,10 +24,10 @@ export const Ratio = Type.String({ pattern: '^(0(\\.[0-9]{1,12})?|1(\\.0{1,12})?
 
 export const WHO_CHARS_MAX = 256;
 /** The identity of an agent, host or person, such as `agent:<realm>/<path>` or `shard_abc123`. */
-export const Who = Type.String({ minLength: 1, maxLength: WHO_CHARS_MAX });
+export const Identity = Type.String({ minLength: 1, maxLength: WHO_CHARS_MAX });
 export const Key = Type.String({ minLength: 1, maxLength: 128 });
 /** A short, non-empty name or label. */
-export const Word = Type.String({ minLength: 1, maxLength: 200 });
+export const ShortText = Type.String({ minLength: 1, maxLength: 200 });
 export const Text = Type.String({ maxLength: 4096 });
 /** Host time in ms. */
 export const Time = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
@@ -41,7 +41,7 @@ export const Sha256 = Type.String({ pattern: '^[0-9a-f]{64}$' });
 export const Signature = Type.String({ pattern: '^[A-Za-z0-9+/]{86}==$' });
 
 /** The schema of an object with arbitrary keys whose values all match `value`. */
-export function recordOf<T>(value: TSchema): TUnsafe<Readonly<Record<string, T>>> {
+export function recordSchema<T>(value: TSchema): TUnsafe<Readonly<Record<string, T>>> {
   return Type.Unsafe<Readonly<Record<string, T>>>({ type: 'object', additionalProperties: value });
 }
 

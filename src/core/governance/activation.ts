@@ -81,11 +81,11 @@ export type History =
 
 /**
  * Derives the active set from the activation records of a verified ledger. Each record must follow from the previous one and have
- * enough signatures from the reviewers at that time. `reviewersOf` returns a set's reviewers by its hash.
+ * enough signatures from the reviewers at that time. `findReviewers` returns a set's reviewers by its hash.
  */
 export function replayActivations(
   records: readonly ActivationRecord[],
-  reviewersOf: (policy: string) => readonly Reviewer[] | null,
+  findReviewers: (policy: string) => readonly Reviewer[] | null,
   primitives: Pick<Crypto, 'verify'>,
 ): History {
   let active: string | null = null;
@@ -94,7 +94,7 @@ export function replayActivations(
   for (const [i, record] of records.entries()) {
     const wrong = (problem: string): History => ({ ok: false, problem: `activation ${i}: ${problem}` });
     if (record.previous !== active) return wrong('it does not follow the previously active set');
-    const reviewers = reviewersOf(active ?? record.policy);
+    const reviewers = findReviewers(active ?? record.policy);
     if (reviewers === null) return wrong(`the set ${(active ?? record.policy).slice(0, 12)} is missing`);
     const needed = record.kind === 'rollback' ? 1 : SIGNATURES_MIN;
     const signed = validReviews(record, record.signatures, reviewers, primitives);

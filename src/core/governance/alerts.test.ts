@@ -8,13 +8,13 @@ const p95 = (value: number) => [{ metric: 'skein_host_durable_p95_ms', labels: '
 
 it('a promise is missed when p95 is over it in three intervals, and is kept again with the first one under it', () => {
   const watch = new AlertWatch();
-  const said = [12, 15, 8, 11, 12, 13, 14, 9].map((value) => watch.look(p95(value)).map(({ state }) => state));
+  const said = [12, 15, 8, 11, 12, 13, 14, 9].map((value) => watch.evaluate(p95(value)).map(({ state }) => state));
   expect(said).toEqual([[], [], [], [], [], ['firing'], [], ['resolved']]);
 });
 
 it('what only grows is judged by how much it grew', () => {
   const watch = new AlertWatch();
-  const letters = (value: number) => watch.look([{ metric: 'skein_host_dead_letters_total', labels: '', value }]);
+  const letters = (value: number) => watch.evaluate([{ metric: 'skein_host_dead_letters_total', labels: '', value }]);
   expect(letters(3)).toEqual([]);
   expect(letters(9)).toMatchObject([
     { rule: 'dead-letters', state: 'firing', detail: '6 messages became dead letters within 10 s' },
@@ -24,9 +24,9 @@ it('what only grows is judged by how much it grew', () => {
 
 it('ends when nothing is measured any more', () => {
   const watch = new AlertWatch();
-  for (let i = 0; i < 3; i++) watch.look(p95(2_000));
-  expect(watch.look([])).toMatchObject([{ rule: 'message-slo-missed', state: 'resolved' }]);
-  expect(watch.look([])).toEqual([]);
+  for (let i = 0; i < 3; i++) watch.evaluate(p95(2_000));
+  expect(watch.evaluate([])).toMatchObject([{ rule: 'message-slo-missed', state: 'resolved' }]);
+  expect(watch.evaluate([])).toEqual([]);
 });
 
 it('every rule has its part of the runbook and its twin for Prometheus', () => {

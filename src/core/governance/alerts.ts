@@ -181,7 +181,7 @@ export interface Alert {
  */
 export class AlertWatch {
   readonly #rules: readonly AlertRule[];
-  readonly #held = new Map<string, number>();
+  readonly #streaks = new Map<string, number>();
   #before = new Map<string, number>();
   #last: readonly Sample[] = [];
 
@@ -195,31 +195,31 @@ export class AlertWatch {
   }
 
   /** Call once per interval with all samples. Returns the alerts that fired or resolved. */
-  look(samples: readonly Sample[]): readonly Alert[] {
+  evaluate(samples: readonly Sample[]): readonly Alert[] {
     const now = new Map(samples.map(({ metric, labels, value }) => [metric + labels, value]));
     // A series that has disappeared counts as 0, so that its alert resolves.
     const gone = this.#last.filter(({ metric, labels }) => !now.has(metric + labels)).map((each) => ({ ...each, value: 0 }));
     this.#last = samples;
     const changes = this.#rules.flatMap((rule) =>
-      [...samples, ...gone].filter(({ metric }) => metric === rule.metric).flatMap((sample) => this.#judge(rule, sample, now)),
+      [...samples, ...gone].filter(({ metric }) => metric === rule.metric).flatMap((sample) => this.#evaluateRule(rule, sample, now)),
     );
     this.#before = now;
     return changes;
   }
 
-  #judge(rule: AlertRule, { labels, value }: Sample, now: ReadonlyMap<string, number>): Alert[] {
+  #evaluateRule(rule: AlertRule, { labels, value }: Sample, now: ReadonlyMap<string, number>): Alert[] {
     const key = `${rule.name}${labels}`;
     const measured = rule.of === 'value' ? value : value - (this.#before.get(rule.metric + labels) ?? 0);
     const above = typeof rule.above === 'number' ? rule.above : (now.get(rule.above + labels) ?? Infinity);
-    const was = this.#held.get(key) ?? 0;
-    const held = measured > above ? was + 1 : 0;
-    this.#held.set(key, held);
-    const state = held === rule.intervals ? 'firing' : held === 0 && was >= rule.intervals ? 'resolved' : null;
+    const previousStreak = this.#streaks.get(key) ?? 0;
+    const streak = measured > above ? previousStreak + 1 : 0;
+    this.#streaks.set(key, streak);
+    const state = streak === rule.intervals ? 'firing' : streak === 0 && previousStreak >= rule.intervals ? 'resolved' : null;
     if (state === null) return [];
     const values = [...labels.matchAll(/"([^"]*)"/g)].map(([, text]) => text).join(', ');
     const agent = values === ALL_AGENTS ? 'all agents together' : `the agent ${values}`;
-    const words = { value: String(measured), above: String(above), labels: values, agent };
-    const detail = rule.says.replaceAll(/\{(value|above|labels|agent)\}/g, (_, name: keyof typeof words) => words[name]);
+    const placeholders = { value: String(measured), above: String(above), labels: values, agent };
+    const detail = rule.says.replaceAll(/\{(value|above|labels|agent)\}/g, (_, name: keyof typeof placeholders) => placeholders[name]);
     const { name, severity } = rule;
     return [{ rule: name, severity, state, labels, detail, runbook: `${RUNBOOK}#${name}` }];
   }
@@ -230,7 +230,7 @@ export function prometheusRules(rules: readonly AlertRule[] = ALERT_RULES): stri
   const seconds = ALERT_INTERVAL / 1000;
   const blocks = rules.map(({ name, severity, metric, of, above, intervals, says }) => {
     const measured = of === 'value' ? metric : `increase(${metric}[${2 * seconds}s])`; // the range must span at least two scrapes
-    const words = says
+    const summary = says
       .replaceAll('{value}', '{{ $value }}')
       .replaceAll('{agent}', 'the agent {{ $labels.class }}')
       .replaceAll('{labels}', '{{ $labels }}')
@@ -240,7 +240,7 @@ export function prometheusRules(rules: readonly AlertRule[] = ALERT_RULES): stri
       `        expr: ${JSON.stringify(`${measured} > ${above}`)}`,
       `        for: ${(intervals - 1) * seconds}s`,
       `        labels: { severity: ${severity} }`,
-      `        annotations: { summary: ${JSON.stringify(words)}, runbook: ${JSON.stringify(`${RUNBOOK}#${name}`)} }`,
+      `        annotations: { summary: ${JSON.stringify(summary)}, runbook: ${JSON.stringify(`${RUNBOOK}#${name}`)} }`,
     ].join('\n');
   });
   return `groups:\n  - name: skein\n    interval: ${seconds}s\n    rules:\n${blocks.join('\n')}\n`;

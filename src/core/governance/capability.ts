@@ -68,13 +68,13 @@ export function verifyCapability(
     const problem = shapeProblem(terms, signature);
     if (problem !== null) return refuse(`link ${i}: ${problem}`);
     const before = chain.slice(0, i);
-    const signers = i === 0 ? authorities : [bytesOf(chain[i - 1]!.terms.holder)];
+    const signers = i === 0 ? authorities : [decodeHex(chain[i - 1]!.terms.holder)];
     const bytes = statement(before, terms);
-    if (!signers.some((key) => primitives.verify(key, bytes, bytesOf(signature))))
+    if (!signers.some((key) => primitives.verify(key, bytes, decodeHex(signature))))
       return refuse(`link ${i} is not signed by ${i === 0 ? 'an authority' : 'the holder of the previous link'}`);
     if (terms.expires <= now) return refuse(`link ${i} expired ${now - terms.expires} ms ago`);
     const above = i === 0 ? null : chain[i - 1]!.terms;
-    const wider = above === null ? null : widening(above, terms);
+    const wider = above === null ? null : findWidening(above, terms);
     if (wider !== null) return refuse(`link ${i} widens ${wider}`);
   }
   const { holder, expires } = chain.at(-1)!.terms;
@@ -87,18 +87,18 @@ export function verifyCapability(
 /** Whether a capability allows a request. `fields` has the decimal fields of its input, in ten-thousandths. */
 export function covers(
   capability: Capability,
-  deed: { readonly action: string; readonly resource: string; readonly at: Millis; readonly fields: ReadonlyMap<string, bigint> },
+  request: { readonly action: string; readonly resource: string; readonly at: Millis; readonly fields: ReadonlyMap<string, bigint> },
 ): boolean {
   return capability.links.every(
     ({ actions, resources, limits, expires }) =>
-      deed.at < expires &&
-      actions.some((each) => fits(each, deed.action)) &&
-      resources.some((each) => fits(each, deed.resource)) &&
-      Object.entries(limits).every(([field, max]) => (deed.fields.get(field) ?? BigInt(max) + 1n) <= BigInt(max)),
+      request.at < expires &&
+      actions.some((each) => matchesPattern(each, request.action)) &&
+      resources.some((each) => matchesPattern(each, request.resource)) &&
+      Object.entries(limits).every(([field, max]) => (request.fields.get(field) ?? BigInt(max) + 1n) <= BigInt(max)),
   );
 }
 
-function bytesOf(text: string): Uint8Array {
+function decodeHex(text: string): Uint8Array {
   return fromHex(text) ?? new Uint8Array(0); // unreachable after the shape check; empty bytes fail verification
 }
 
@@ -117,9 +117,9 @@ function shapeProblem({ actions, resources, limits, expires, holder }: Capabilit
   return /^[0-9a-f]{128}$/.test(signature) ? null : 'its signature is malformed';
 }
 
-function widening(above: CapabilityTerms, below: CapabilityTerms): string | null {
+function findWidening(above: CapabilityTerms, below: CapabilityTerms): string | null {
   for (const part of ['actions', 'resources'] as const) {
-    const wider = below[part].find((each) => !above[part].some((allowed) => fits(allowed, each)));
+    const wider = below[part].find((each) => !above[part].some((allowed) => matchesPattern(allowed, each)));
     if (wider !== undefined) return `${part} by ${wider}`;
   }
   if (below.expires > above.expires) return 'its expiry';
@@ -128,7 +128,7 @@ function widening(above: CapabilityTerms, below: CapabilityTerms): string | null
 }
 
 /** Matches a name against a pattern. `a*` matches any text that starts with `a`, including narrower patterns. */
-function fits(pattern: string, text: string): boolean {
+function matchesPattern(pattern: string, text: string): boolean {
   return pattern.endsWith('*') ? text.startsWith(pattern.slice(0, -1)) : text === pattern;
 }
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Answer, compilePolicies, decide, EntityRef, readEntities, readRecord, withActions } from './index.ts';
+import { type PolicyEvaluation, compilePolicies, decide, EntityRef, readEntities, readRecord, withActions } from './index.ts';
 
 const ANY = { op: 'All' };
 type Json = Readonly<Record<string, unknown>>;
@@ -13,7 +13,7 @@ const value = (json: unknown): Json => ({ Value: json });
 const context = (attr: string): Json => ({ '.': { left: { Var: 'context' }, attr } });
 const act = (id: string): Json => ({ __entity: { type: 'Action', id } });
 
-function ask(policies: Readonly<Record<string, Json>>, given: Json = {}, action = 'read'): Answer {
+function ask(policies: Readonly<Record<string, Json>>, given: Json = {}, action = 'read'): PolicyEvaluation {
   const entities = readEntities([{ uid: { type: 'Action', id: 'read' }, parents: [{ type: 'Action', id: 'any' }] }]);
   const record = readRecord(given);
   const compiled = compilePolicies(

@@ -8,7 +8,7 @@
  */
 import { type EntityInput, EntityStore, readEntityRef, readValue } from './entities.ts';
 import { EXTENSION_FUNCTIONS } from './extensions.ts';
-import { OPERATORS, type Pattern, type Question } from './operators.ts';
+import { OPERATORS, type Pattern, type EvaluationRequest } from './operators.ts';
 import { EntityRef, EvaluationError, SetValue, type Value } from './values.ts';
 
 const POLICIES_MAX = 10_000; // an action's policies are scanned linearly; larger rule sets should be modelled as entities
@@ -30,7 +30,7 @@ export interface CompiledPolicy {
   /** The text of `@approval` on a `forbid`, which an operator's approval overrides. Null for any other policy. */
   readonly approval: string | null;
   /** Whether the policy matches the request. Throws `EvaluationError` if the evaluation fails. */
-  readonly holds: (question: Question) => boolean;
+  readonly holds: (question: EvaluationRequest) => boolean;
 }
 
 export interface CompileProblem {
@@ -70,7 +70,7 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
     try {
       if (ids.has(id)) throw new Refusal('duplicate policy id');
       ids.add(id);
-      translated.push({ id, ...new Translation(constants).policy(json), approval: approvalOf(id, json) });
+      translated.push({ id, ...new PolicyTranslator(constants).policy(json), approval: approvalAnnotation(id, json) });
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       problems.push({ policy: id, problem: error.problem });
@@ -88,11 +88,11 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
   // Safe, because the source consists only of this file's templates and numeric indexes. A test checks that no policy text
   // reaches it.
   // oxlint-disable-next-line no-new-func, typescript/no-implied-eval
-  const made = new Function('operators', 'constants', source) as (
+  const instantiate = new Function('operators', 'constants', source) as (
     operators: typeof OPERATORS,
     constants: readonly unknown[],
   ) => CompiledPolicy['holds'][];
-  const conditions = made(OPERATORS, constants);
+  const conditions = instantiate(OPERATORS, constants);
   const compiled = translated.map(({ id, effect, approval }, i): CompiledPolicy => ({
     id,
     effect,
@@ -111,7 +111,7 @@ export function compilePolicies(policies: readonly PolicySource[], actions: read
   return { ok: true, source, index: { policies: compiled, byAction, otherwise, actions: store } };
 }
 
-function approvalOf(id: string, json: unknown): string | null {
+function approvalAnnotation(id: string, json: unknown): string | null {
   const { effect, annotations } = json as { readonly effect: string; readonly annotations?: Node | null };
   const text = annotations?.['approval'];
   if (effect !== 'forbid' || text === undefined) return null;
@@ -139,7 +139,7 @@ function refuse(problem: string): never {
 }
 
 /** A translated expression: its code, whether it is always a boolean, and its value if it is a constant. */
-interface Piece {
+interface CompiledExpression {
   readonly code: string;
   readonly bool: boolean;
   readonly known?: Value;
@@ -173,7 +173,7 @@ const DATA: ReadonlyMap<string, string> = new Map([
   ['q.resource', 'q.entities.get(q.resource.key)'], // looked up lazily, because most decisions never read the resource
 ]);
 
-class Translation {
+class PolicyTranslator {
   readonly #constants: unknown[];
   #nodes = 0;
 
@@ -233,11 +233,11 @@ class Translation {
     return `k${this.#constants.push(value) - 1}`;
   }
 
-  #known(value: Value): Piece {
+  #known(value: Value): CompiledExpression {
     return { code: this.#constant(value), bool: typeof value === 'boolean', known: value };
   }
 
-  #expression(json: unknown, depth: number): Piece {
+  #expression(json: unknown, depth: number): CompiledExpression {
     if (++this.#nodes > NODES_MAX) refuse(`it has more than ${NODES_MAX} nodes`);
     if (depth > DEPTH_MAX) refuse(`it is nested deeper than ${DEPTH_MAX}`);
     const [operator, body, ...more] = Object.entries(node(json, 'an expression')).flat();
@@ -286,7 +286,7 @@ class Translation {
         return this.#is(node(body, operator), next);
       case 'like': {
         const { left, pattern } = node(body, operator);
-        return { code: `like(${this.#value(left, next)}, ${this.#constant(patternOf(pattern))})`, bool: true };
+        return { code: `like(${this.#value(left, next)}, ${this.#constant(parseLikePattern(pattern))})`, bool: true };
       }
       case 'Set':
         return this.#set(body, next);
@@ -301,7 +301,7 @@ class Translation {
     }
   }
 
-  #binary(operator: string, [named, bool]: readonly [string, boolean], body: unknown, depth: number): Piece {
+  #binary(operator: string, [named, bool]: readonly [string, boolean], body: unknown, depth: number): CompiledExpression {
     const { left, right } = node(body, operator);
     const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
     const data = DATA.get(a.code);
@@ -311,7 +311,7 @@ class Translation {
     return { code: `${named}(${WITH_ENTITIES.has(operator) ? 'q, ' : ''}${a.code}, ${b.code})`, bool };
   }
 
-  #equality(operator: '==' | '!=', body: unknown, depth: number): Piece {
+  #equality(operator: '==' | '!=', body: unknown, depth: number): CompiledExpression {
     const { left, right } = node(body, operator);
     const [a, b] = [this.#expression(left, depth), this.#expression(right, depth)];
     const plain = [a.known, b.known].some((each) => each !== undefined && typeof each !== 'object');
@@ -319,7 +319,7 @@ class Translation {
     return { code: operator === '==' ? code : `!${code}`, bool: true };
   }
 
-  #attribute({ left, attr }: Node, depth: number): Piece {
+  #attribute({ left, attr }: Node, depth: number): CompiledExpression {
     if (typeof attr !== 'string') return refuse('an attribute has no name');
     const [of, name] = [this.#value(left, depth), this.#constant(attr)];
     const data = DATA.get(of);
@@ -328,7 +328,7 @@ class Translation {
     return { code: `attribute(q, ${of}, ${name})`, bool: false };
   }
 
-  #has({ left, attr }: Node, depth: number): Piece {
+  #has({ left, attr }: Node, depth: number): CompiledExpression {
     const of = this.#value(left, depth);
     if (typeof attr === 'string') return { code: `has(q, ${of}, ${this.#constant(attr)})`, bool: true };
     if (!Array.isArray(attr) || attr.length === 0 || !attr.every((each) => typeof each === 'string')) {
@@ -337,14 +337,14 @@ class Translation {
     return { code: `hasPath(q, ${of}, ${this.#constant(attr)})`, bool: true };
   }
 
-  #is({ left, entity_type: type, in: within }: Node, depth: number): Piece {
+  #is({ left, entity_type: type, in: within }: Node, depth: number): CompiledExpression {
     if (typeof type !== 'string') return refuse('`is` names no type');
     const [of, name] = [this.#value(left, depth), this.#constant(type)];
     if (within === undefined) return { code: `isType(${of}, ${name})`, bool: true };
     return { code: `isTypeIn(q, ${of}, ${name}, () => ${this.#value(within, depth)})`, bool: true };
   }
 
-  #set(body: unknown, depth: number): Piece {
+  #set(body: unknown, depth: number): CompiledExpression {
     if (!Array.isArray(body)) return refuse('a set must be a list');
     const members = body.map((each: unknown) => this.#expression(each, depth));
     const known = members.flatMap((each) => (each.known === undefined ? [] : [each.known]));
@@ -352,7 +352,7 @@ class Translation {
     return { code: `setOf(${members.map((each) => each.code).join(', ')})`, bool: false };
   }
 
-  #extension(name: string, body: unknown, depth: number): Piece {
+  #extension(name: string, body: unknown, depth: number): CompiledExpression {
     const { arity, gives, call } = EXTENSION_FUNCTIONS.get(name)!;
     if (!Array.isArray(body)) return refuse(`the arguments of ${name} must be a list`);
     const pieces = body.map((each: unknown) => this.#expression(each, depth));
@@ -370,11 +370,11 @@ class Translation {
   }
 
   /** Compiles an error that is raised only when it is evaluated, as in Cedar, because short-circuiting may skip it. */
-  #failure(message: string, gives: 'bool' | 'value'): Piece {
+  #failure(message: string, gives: 'bool' | 'value'): CompiledExpression {
     return { code: `fail(${this.#constant(message)})`, bool: gives === 'bool' };
   }
 
-  #literal(json: unknown): Piece {
+  #literal(json: unknown): CompiledExpression {
     if (typeof json === 'number' && Number.isInteger(json) && !Number.isSafeInteger(json)) {
       return refuse(`the number ${json} is beyond 2^53 and was rounded during parsing: read the policy with exact longs`);
     }
@@ -382,13 +382,13 @@ class Translation {
     return read.ok ? this.#known(read.value) : refuse(read.problem);
   }
 
-  #long(body: unknown): Piece {
+  #long(body: unknown): CompiledExpression {
     if (typeof body !== 'string' || !/^-?[0-9]{1,19}$/.test(body)) return refuse('a long must be a string of up to 19 digits');
     return this.#literal(BigInt(body));
   }
 
   /** -2^63 has no positive counterpart, so it is parsed together with its sign. */
-  #negation(json: unknown, depth: number): Piece {
+  #negation(json: unknown, depth: number): CompiledExpression {
     const { Long: digits } = node(json, 'an expression');
     if (digits === String(2n ** 63n)) return this.#long(`-${digits}`);
     return { code: `negate(${this.#value(json, depth)})`, bool: false };
@@ -404,7 +404,7 @@ function argument(body: unknown): unknown {
   return node(body, 'an argument')['arg'];
 }
 
-function root(name: unknown): Piece {
+function root(name: unknown): CompiledExpression {
   if (name === 'principal' || name === 'action' || name === 'resource' || name === 'context') {
     return { code: `q.${name}`, bool: false };
   }
@@ -416,7 +416,7 @@ function entityKey(json: unknown): string {
   return read.ok ? read.value.key : refuse(read.problem);
 }
 
-function patternOf(json: unknown): Pattern {
+function parseLikePattern(json: unknown): Pattern {
   if (!Array.isArray(json)) return refuse('a pattern must be a list');
   const parts = [''];
   for (const each of json as unknown[]) {

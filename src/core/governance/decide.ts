@@ -5,7 +5,7 @@
  */
 import type { CompiledPolicy, PolicyIndex } from './compile.ts';
 import { EntityStore } from './entities.ts';
-import type { Question } from './operators.ts';
+import type { EvaluationRequest } from './operators.ts';
 import { type EntityRef, EvaluationError, type RecordValue } from './values.ts';
 
 export interface PolicyRequest {
@@ -21,7 +21,7 @@ export interface PolicyFailure {
   readonly message: string;
 }
 
-export interface Answer {
+export interface PolicyEvaluation {
   readonly decision: 'allow' | 'deny';
   /** The decision of Cedar's evaluator, which skips policies that fail. */
   readonly cedar: 'allow' | 'deny';
@@ -43,9 +43,9 @@ export function decide(
   index: PolicyIndex,
   request: PolicyRequest,
   policies: readonly CompiledPolicy[] = policiesFor(index, request.action),
-): Answer {
+): PolicyEvaluation {
   const { principal, action, resource, context, entities } = request;
-  const question: Question = {
+  const question: EvaluationRequest = {
     principal,
     action,
     resource,

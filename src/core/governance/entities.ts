@@ -9,7 +9,7 @@ import {
   EvaluationError,
   fail,
   fitsLong,
-  keyOf,
+  canonicalValueKey,
   long,
   type RecordValue,
   SetValue,
@@ -33,8 +33,8 @@ export interface EntityInput {
   readonly parents: readonly EntityRef[];
 }
 
-const NONE: RecordValue = new Map();
-const NOBODY: ReadonlySet<string> = new Set();
+const EMPTY_RECORD: RecordValue = new Map();
+const NO_ANCESTORS: ReadonlySet<string> = new Set();
 
 /** The entities of one request or of a whole policy set. Lookups fall back to `base`. */
 export class EntityStore {
@@ -70,10 +70,10 @@ export class EntityStore {
         if (ancestors.has(next)) continue;
         ancestors.add(next);
         const above = inputs.get(next);
-        if (above === undefined) for (const each of base?.get(next)?.ancestors ?? NOBODY) ancestors.add(each);
+        if (above === undefined) for (const each of base?.get(next)?.ancestors ?? NO_ANCESTORS) ancestors.add(each);
         else open.push(...above.parents.map((each) => each.key));
       }
-      this.#entities.set(key, { attributes, tags, ancestors: ancestors.size === 0 ? NOBODY : ancestors });
+      this.#entities.set(key, { attributes, tags, ancestors: ancestors.size === 0 ? NO_ANCESTORS : ancestors });
     }
   }
 
@@ -88,8 +88,8 @@ export class EntityStore {
 }
 
 function sameEntity(a: EntityInput, b: EntityInput): boolean {
-  const parents = (each: EntityInput): string => keyOf(new SetValue(each.parents));
-  return keyOf(a.attributes) === keyOf(b.attributes) && keyOf(a.tags) === keyOf(b.tags) && parents(a) === parents(b);
+  const parents = (each: EntityInput): string => canonicalValueKey(new SetValue(each.parents));
+  return canonicalValueKey(a.attributes) === canonicalValueKey(b.attributes) && canonicalValueKey(a.tags) === canonicalValueKey(b.tags) && parents(a) === parents(b);
 }
 
 export type Read<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly problem: string };
@@ -106,22 +106,22 @@ function attempt<T>(read: () => T): Read<T> {
 
 /** Reads a value in Cedar's JSON form. Integers beyond 2^53 must be bigints. */
 export function readValue(json: unknown): Read<Value> {
-  return attempt(() => valueOf(json, 0));
+  return attempt(() => parseValue(json, 0));
 }
 
 /** Reads a record, such as a request's context or an entity's attributes. Nulls are rejected, because Cedar has none. */
 export function readRecord(json: unknown): Read<RecordValue> {
-  return attempt(() => recordOf(json, 0));
+  return attempt(() => parseRecord(json, 0));
 }
 
 /** Reads a user's JSON leniently: nulls are dropped, and a number that is not a safe integer becomes a decimal. */
 export function readPayload(json: unknown): Read<RecordValue> {
-  return attempt(() => recordOf(json, 0, true));
+  return attempt(() => parseRecord(json, 0, true));
 }
 
 /** Reads `{type, id}`, which may be wrapped in `__entity`. */
 export function readEntityRef(json: unknown): Read<EntityRef> {
-  return attempt(() => refOf(json));
+  return attempt(() => parseEntityRef(json));
 }
 
 /** Cedar's JSON form of a list of entities. */
@@ -129,45 +129,45 @@ export function readEntities(json: unknown): Read<readonly EntityInput[]> {
   return attempt(() => {
     if (!Array.isArray(json)) return fail('entities must be a list');
     return json.map((each: unknown) => {
-      const { uid, attrs, tags, parents } = objectOf(each);
+      const { uid, attrs, tags, parents } = expectObject(each);
       if (!Array.isArray(parents ?? [])) return fail('the parents of an entity must be a list');
       return {
-        ref: refOf(uid),
-        attributes: attrs === undefined ? NONE : recordOf(attrs, 0),
-        tags: tags === undefined ? NONE : recordOf(tags, 0),
-        parents: ((parents ?? []) as unknown[]).map(refOf),
+        ref: parseEntityRef(uid),
+        attributes: attrs === undefined ? EMPTY_RECORD : parseRecord(attrs, 0),
+        tags: tags === undefined ? EMPTY_RECORD : parseRecord(tags, 0),
+        parents: ((parents ?? []) as unknown[]).map(parseEntityRef),
       };
     });
   });
 }
 
-function objectOf(json: unknown): Readonly<Record<string, unknown>> {
+function expectObject(json: unknown): Readonly<Record<string, unknown>> {
   if (typeof json !== 'object' || json === null || Array.isArray(json)) return fail('expected an object');
   return json as Readonly<Record<string, unknown>>;
 }
 
 const TYPE = /^[A-Za-z_][A-Za-z0-9_]*(::[A-Za-z_][A-Za-z0-9_]*)*$/;
 
-function refOf(json: unknown): EntityRef {
-  const outer = objectOf(json);
-  const { type, id } = Object.hasOwn(outer, '__entity') ? objectOf(outer['__entity']) : outer;
+function parseEntityRef(json: unknown): EntityRef {
+  const outer = expectObject(json);
+  const { type, id } = Object.hasOwn(outer, '__entity') ? expectObject(outer['__entity']) : outer;
   if (typeof type !== 'string' || typeof id !== 'string' || !TYPE.test(type)) return fail('an entity needs a type and an id');
   return new EntityRef(type, id);
 }
 
-function recordOf(json: unknown, depth: number, isPayload = false): RecordValue {
-  const object = objectOf(json);
+function parseRecord(json: unknown, depth: number, isPayload = false): RecordValue {
+  const object = expectObject(json);
   const prototype: unknown = Object.getPrototypeOf(object);
   if (prototype !== Object.prototype && prototype !== null) fail('a record must be a plain object');
   const record = new Map<string, Value>();
   for (const [name, each] of Object.entries(object)) {
     if (isPayload && (each === null || each === undefined)) continue;
-    record.set(name, valueOf(each, depth + 1, isPayload));
+    record.set(name, parseValue(each, depth + 1, isPayload));
   }
   return record;
 }
 
-function valueOf(json: unknown, depth: number, isPayload = false): Value {
+function parseValue(json: unknown, depth: number, isPayload = false): Value {
   if (depth > DEPTH_MAX) fail(`values are nested deeper than ${DEPTH_MAX}`);
   switch (typeof json) {
     case 'boolean':
@@ -183,21 +183,21 @@ function valueOf(json: unknown, depth: number, isPayload = false): Value {
   }
   if (Array.isArray(json)) {
     const members = isPayload ? json.filter((each) => each !== null) : json;
-    return new SetValue(members.map((each: unknown) => valueOf(each, depth + 1, isPayload)));
+    return new SetValue(members.map((each: unknown) => parseValue(each, depth + 1, isPayload)));
   }
   if (json === null || typeof json !== 'object')
     return fail('a value must be a boolean, an integer, a string, a list or an object');
-  if (Object.hasOwn(json, '__entity')) return refOf(json);
-  if (Object.hasOwn(json, '__extn')) return extensionOf((json as { __extn: unknown }).__extn, depth);
+  if (Object.hasOwn(json, '__entity')) return parseEntityRef(json);
+  if (Object.hasOwn(json, '__extn')) return parseExtension((json as { __extn: unknown }).__extn, depth);
   if (Object.hasOwn(json, '__expr')) return fail('__expr is no longer a value in Cedar');
-  return recordOf(json, depth, isPayload);
+  return parseRecord(json, depth, isPayload);
 }
 
-function extensionOf(json: unknown, depth: number): Value {
-  const { fn, arg, args } = objectOf(json);
+function parseExtension(json: unknown, depth: number): Value {
+  const { fn, arg, args } = expectObject(json);
   const called = typeof fn === 'string' ? EXTENSION_FUNCTIONS.get(fn) : undefined;
   const given: readonly unknown[] = Array.isArray(args) ? args : [arg];
   if (called === undefined || given.length !== called.arity) return fail(`__extn names no extension function: ${String(fn)}`);
-  const [a, b] = given.map((each) => valueOf(each, depth + 1));
+  const [a, b] = given.map((each) => parseValue(each, depth + 1));
   return called.call(a!, b ?? false);
 }

@@ -72,23 +72,23 @@ export function ip(text: string): IpAddress {
   if (text.length > IP_TEXT_MAX) fail(`${show(text)} is too long for an IP address`);
   const slash = text.indexOf('/');
   const name = slash === -1 ? text : text.slice(0, slash);
-  const four = fourBytes(name);
-  const address = four ?? eightGroups(name) ?? fail(`${show(text)} is not an IP address`);
-  const bits = four === null ? 128 : 32;
+  const ipv4 = parseIpv4(name);
+  const address = ipv4 ?? parseIpv6(name) ?? fail(`${show(text)} is not an IP address`);
+  const bits = ipv4 === null ? 128 : 32;
   if (slash === -1) return new IpAddress(bits, address, bits);
   const prefix = text.slice(slash + 1);
   if (!/^(0|[1-9][0-9]{0,2})$/.test(prefix) || Number(prefix) > bits) fail(`${show(text)} has no prefix from 0 to ${bits}`);
   return new IpAddress(bits, address, Number(prefix));
 }
 
-function fourBytes(text: string): bigint | null {
+function parseIpv4(text: string): bigint | null {
   const parts = text.split('.');
   if (parts.length !== 4 || !parts.every((each) => /^(0|[1-9][0-9]{0,2})$/.test(each) && Number(each) < 256)) return null;
   return parts.reduce((sum, each) => (sum << 8n) | BigInt(each), 0n);
 }
 
 /** Parses an IPv6 address. An embedded IPv4 address is rejected, as in Cedar. */
-function eightGroups(text: string): bigint | null {
+function parseIpv6(text: string): bigint | null {
   const halves = text.split('::');
   if (halves.length > 2) return null;
   const [head, tail] = halves.map((half) => (half === '' ? [] : half.split(':')));
@@ -116,15 +116,15 @@ const toUnit =
   (value: Value): Long =>
     long(asDuration(value).ms / unitMs, 'a duration');
 
-const lastOf = (address: IpAddress): bigint => address.address | ((1n << BigInt(address.bits - address.prefix)) - 1n);
-const firstOf = (address: IpAddress): bigint => {
+const lastAddress = (address: IpAddress): bigint => address.address | ((1n << BigInt(address.bits - address.prefix)) - 1n);
+const firstAddress = (address: IpAddress): bigint => {
   const host = BigInt(address.bits - address.prefix);
   return (address.address >> host) << host;
 };
 
 function isInRange(left: Value, right: Value): boolean {
   const [a, b] = [asIp(left), asIp(right)];
-  return a.bits === b.bits && firstOf(b) <= firstOf(a) && lastOf(a) <= lastOf(b);
+  return a.bits === b.bits && firstAddress(b) <= firstAddress(a) && lastAddress(a) <= lastAddress(b);
 }
 
 function withinBlock(value: Value, block4: IpAddress, block6: IpAddress): boolean {
@@ -140,8 +140,8 @@ export interface ExtensionFunction {
   readonly call: (a: Value, b: Value) => Value;
 }
 
-const one = (call: (a: Value) => Value, gives: 'bool' | 'value' = 'value'): ExtensionFunction => ({ arity: 1, gives, call });
-const two = (call: (a: Value, b: Value) => Value, gives: 'bool' | 'value' = 'value'): ExtensionFunction => ({
+const unary = (call: (a: Value) => Value, gives: 'bool' | 'value' = 'value'): ExtensionFunction => ({ arity: 1, gives, call });
+const binary = (call: (a: Value, b: Value) => Value, gives: 'bool' | 'value' = 'value'): ExtensionFunction => ({
   arity: 2,
   gives,
   call,
@@ -151,28 +151,28 @@ const floorDay = (ms: bigint): bigint => ms - (((ms % DAY_MS) + DAY_MS) % DAY_MS
 
 /** Every function of the extensions, by the name it has in Cedar's JSON form. */
 export const EXTENSION_FUNCTIONS: ReadonlyMap<string, ExtensionFunction> = new Map<string, ExtensionFunction>([
-  ['decimal', one((text) => decimal(asText(text)))],
-  ['lessThan', two((a, b) => isLessDecimal(asDecimal(a), asDecimal(b)), 'bool')],
-  ['lessThanOrEqual', two((a, b) => !isLessDecimal(asDecimal(b), asDecimal(a)), 'bool')],
-  ['greaterThan', two((a, b) => isLessDecimal(asDecimal(b), asDecimal(a)), 'bool')],
-  ['greaterThanOrEqual', two((a, b) => !isLessDecimal(asDecimal(a), asDecimal(b)), 'bool')],
-  ['ip', one((text) => ip(asText(text)))],
-  ['isIpv4', one((a) => asIp(a).bits === 32, 'bool')],
-  ['isIpv6', one((a) => asIp(a).bits === 128, 'bool')],
-  ['isLoopback', one((a) => withinBlock(a, ...LOOPBACK), 'bool')],
-  ['isMulticast', one((a) => withinBlock(a, ...MULTICAST), 'bool')],
-  ['isInRange', two(isInRange, 'bool')],
-  ['datetime', one((text) => datetime(asText(text)))],
-  ['duration', one((text) => duration(asText(text)))],
-  ['offset', two((a, b) => new Datetime(checked(asDatetime(a).ms + asDuration(b).ms, 'offset')))],
-  ['durationSince', two((a, b) => new Duration(checked(asDatetime(a).ms - asDatetime(b).ms, 'durationSince')))],
-  ['toDate', one((a) => new Datetime(checked(floorDay(asDatetime(a).ms), 'toDate')))],
-  ['toTime', one((a) => new Duration(asDatetime(a).ms - floorDay(asDatetime(a).ms)))],
-  ['toMilliseconds', one(toUnit(1n))],
-  ['toSeconds', one(toUnit(1_000n))],
-  ['toMinutes', one(toUnit(60_000n))],
-  ['toHours', one(toUnit(3_600_000n))],
-  ['toDays', one(toUnit(DAY_MS))],
+  ['decimal', unary((text) => decimal(asText(text)))],
+  ['lessThan', binary((a, b) => isLessDecimal(asDecimal(a), asDecimal(b)), 'bool')],
+  ['lessThanOrEqual', binary((a, b) => !isLessDecimal(asDecimal(b), asDecimal(a)), 'bool')],
+  ['greaterThan', binary((a, b) => isLessDecimal(asDecimal(b), asDecimal(a)), 'bool')],
+  ['greaterThanOrEqual', binary((a, b) => !isLessDecimal(asDecimal(a), asDecimal(b)), 'bool')],
+  ['ip', unary((text) => ip(asText(text)))],
+  ['isIpv4', unary((a) => asIp(a).bits === 32, 'bool')],
+  ['isIpv6', unary((a) => asIp(a).bits === 128, 'bool')],
+  ['isLoopback', unary((a) => withinBlock(a, ...LOOPBACK), 'bool')],
+  ['isMulticast', unary((a) => withinBlock(a, ...MULTICAST), 'bool')],
+  ['isInRange', binary(isInRange, 'bool')],
+  ['datetime', unary((text) => datetime(asText(text)))],
+  ['duration', unary((text) => duration(asText(text)))],
+  ['offset', binary((a, b) => new Datetime(checked(asDatetime(a).ms + asDuration(b).ms, 'offset')))],
+  ['durationSince', binary((a, b) => new Duration(checked(asDatetime(a).ms - asDatetime(b).ms, 'durationSince')))],
+  ['toDate', unary((a) => new Datetime(checked(floorDay(asDatetime(a).ms), 'toDate')))],
+  ['toTime', unary((a) => new Duration(asDatetime(a).ms - floorDay(asDatetime(a).ms)))],
+  ['toMilliseconds', unary(toUnit(1n))],
+  ['toSeconds', unary(toUnit(1_000n))],
+  ['toMinutes', unary(toUnit(60_000n))],
+  ['toHours', unary(toUnit(3_600_000n))],
+  ['toDays', unary(toUnit(DAY_MS))],
 ]);
 
 /** Converts the operands of `<` and `<=` to integers. They must both be longs, datetimes or durations. */

@@ -3,15 +3,15 @@
  * guardrail limits deny the request, it tries to *trim* the input down to them.
  *
  * The Cedar action is `Action::"<contract type>"` for a message and `Action::"do <activity>"` for an effect. The input becomes
- * `context.input`, with the types that the schema declares. A `forbid` annotated with `@approval` gives the verdict `ask` if the
+ * `context.input`, with the types that the schema declares. A `forbid` annotated with `@approval` gives the verdict `evaluate` if the
  * request would otherwise be allowed.
  */
 import type { Action, Decision, Gate } from '../ports/index.ts';
 import { type Capability, covers } from './capability.ts';
 import type { CompiledPolicy } from './compile.ts';
-import { type Answer, decide, policiesFor, type PolicyFailure } from './decide.ts';
+import { type PolicyEvaluation, decide, policiesFor, type PolicyFailure } from './decide.ts';
 import { EntityStore, readPayload } from './entities.ts';
-import { guardedBy, type PackLimit, reviewDue } from './guardrails.ts';
+import { guardedGroups, type PackLimit, reviewDue } from './guardrails.ts';
 import type { PolicySet } from './policy-set.ts';
 import { inputType } from './schema-types.ts';
 import { toDecimal, typedEntity, typedRecord } from './typed-values.ts';
@@ -86,7 +86,7 @@ type Input = Readonly<Record<string, unknown>>;
 
 export function createGate(options: PolicyGateOptions): PolicyGate {
   const { set, onDecision } = options;
-  const explain = (action: Action): PolicyDecision => judge(options, action);
+  const explain = (action: Action): PolicyDecision => decideAction(options, action);
   return {
     policy: set.hash,
     explain,
@@ -99,20 +99,20 @@ export function createGate(options: PolicyGateOptions): PolicyGate {
   };
 }
 
-export function actionOf({ kind, name }: Pick<Action, 'kind' | 'name'>): EntityRef {
+export function cedarAction({ kind, name }: Pick<Action, 'kind' | 'name'>): EntityRef {
   return new EntityRef('Action', kind === 'message' ? name : `do ${name}`);
 }
 
 function applicable(set: PolicySet, action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): readonly CompiledPolicy[] {
-  const policies = policiesFor(set.index, actionOf(action));
+  const policies = policiesFor(set.index, cedarAction(action));
   return action.approvalsOnly === true ? policies.filter(({ approval }) => approval !== null) : policies;
 }
 
-function judge(options: PolicyGateOptions, action: PolicyAction): PolicyDecision {
+function decideAction(options: PolicyGateOptions, action: PolicyAction): PolicyDecision {
   const { set } = options;
-  const said = { id: `${action.kind}/${action.id}`, policy: set.hash };
-  const input = inputOf(action.input);
-  const done = (decision: Decision, answer: Answer, trims: readonly Trim[] = []): PolicyDecision => {
+  const decisionBase = { id: `${action.kind}/${action.id}`, policy: set.hash };
+  const input = toInputRecord(action.input);
+  const done = (decision: Decision, answer: PolicyEvaluation, trims: readonly Trim[] = []): PolicyDecision => {
     const halt = set.packs.some(
       (pack) => pack.haltOnBreach && answer.reasons.some((each) => isBreach(each, pack.name, set.limits)),
     );
@@ -121,33 +121,33 @@ function judge(options: PolicyGateOptions, action: PolicyAction): PolicyDecision
       (decision.verdict === 'deny' || decision.verdict === 'ask') && policies.length > 0 ? { ...decision, policies } : decision;
     return { decision: named, policies, held: answer.held, errors: answer.errors, trims, halt };
   };
-  const answer = ask(options, action, input);
+  const answer = evaluate(options, action, input);
   if (answer === null) {
-    const decision: Decision = { verdict: 'deny', ...said, reason: 'bad-input' };
+    const decision: Decision = { verdict: 'deny', ...decisionBase, reason: 'bad-input' };
     return { decision, policies: [], held: [], errors: [], trims: [], halt: false };
   }
   const overdue = action.approvalsOnly === true ? [] : set.packs.filter((pack) => action.at >= reviewDue(pack));
-  const isGuarded = overdue.some((pack) => [...guardedBy(pack)].some((group) => isIn(set, group, actionOf(action))));
+  const isGuarded = overdue.some((pack) => [...guardedGroups(pack)].some((group) => isInGroup(set, group, cedarAction(action))));
   if (isGuarded && (options.overdue ?? 'deny') === 'deny')
-    return done({ verdict: 'deny', ...said, reason: 'review-overdue' }, answer);
-  if (answer.decision === 'allow') return done({ verdict: 'allow', ...said, reason: 'permitted' }, answer);
-  if (answer.errors.length > 0) return done({ verdict: 'deny', ...said, reason: 'policy-error' }, answer);
-  const asking = applicable(set, action).filter(({ id, approval }) => approval !== null && answer.reasons.includes(id));
-  if (answer.reasons.length === asking.length) {
-    const isPermitted = answer.held.length > asking.length || action.granted === true || options.granted?.(action) === true;
-    if (!isPermitted) return done({ verdict: 'deny', ...said, reason: 'no-permit' }, { ...answer, reasons: [] });
-    if (asking.length === 0) return done({ verdict: 'allow', ...said, reason: 'own-work' }, answer);
-    const why = [...new Set(asking.map(({ approval }) => approval))].join('; ');
-    return done({ verdict: 'ask', ...said, reason: 'needs-approval', why }, answer);
+    return done({ verdict: 'deny', ...decisionBase, reason: 'review-overdue' }, answer);
+  if (answer.decision === 'allow') return done({ verdict: 'allow', ...decisionBase, reason: 'permitted' }, answer);
+  if (answer.errors.length > 0) return done({ verdict: 'deny', ...decisionBase, reason: 'policy-error' }, answer);
+  const approvalPolicies = applicable(set, action).filter(({ id, approval }) => approval !== null && answer.reasons.includes(id));
+  if (answer.reasons.length === approvalPolicies.length) {
+    const isPermitted = answer.held.length > approvalPolicies.length || action.granted === true || options.granted?.(action) === true;
+    if (!isPermitted) return done({ verdict: 'deny', ...decisionBase, reason: 'no-permit' }, { ...answer, reasons: [] });
+    if (approvalPolicies.length === 0) return done({ verdict: 'allow', ...decisionBase, reason: 'own-work' }, answer);
+    const why = [...new Set(approvalPolicies.map(({ approval }) => approval))].join('; ');
+    return done({ verdict: 'ask', ...decisionBase, reason: 'needs-approval', why }, answer);
   }
-  const broken = set.limits.filter((each) => answer.reasons.includes(each.id));
-  if (broken.length < answer.reasons.length) return done({ verdict: 'deny', ...said, reason: 'forbidden' }, answer);
-  const trimmed = broken.every((each) => each.trims !== 'nothing') ? trim(set, action, input) : null;
-  const after = trimmed === null ? null : ask(options, action, trimmed.input);
-  if (trimmed === null || after?.decision !== 'allow') return done({ verdict: 'deny', ...said, reason: 'over-limit' }, answer);
+  const violatedLimits = set.limits.filter((each) => answer.reasons.includes(each.id));
+  if (violatedLimits.length < answer.reasons.length) return done({ verdict: 'deny', ...decisionBase, reason: 'forbidden' }, answer);
+  const trimmed = violatedLimits.every((each) => each.trims !== 'nothing') ? trim(set, action, input) : null;
+  const after = trimmed === null ? null : evaluate(options, action, trimmed.input);
+  if (trimmed === null || after?.decision !== 'allow') return done({ verdict: 'deny', ...decisionBase, reason: 'over-limit' }, answer);
   return {
     ...done(
-      { verdict: 'trim', ...said, reason: 'over-limit', input: trimmed.input, trims: trimmed.trims },
+      { verdict: 'trim', ...decisionBase, reason: 'over-limit', input: trimmed.input, trims: trimmed.trims },
       answer,
       trimmed.trims,
     ),
@@ -164,31 +164,31 @@ function isBreach(policy: string, pack: string, limits: readonly PackLimit[]): b
 }
 
 /** A payload that is not an object becomes `context.input.value`. */
-function inputOf(input: unknown): Input {
+function toInputRecord(input: unknown): Input {
   if (input === undefined || input === null) return {};
   return typeof input === 'object' && !Array.isArray(input) ? (input as Input) : { value: input };
 }
 
-function ask({ set, capabilities }: PolicyGateOptions, action: PolicyAction, input: Input): Answer | null {
+function evaluate({ set, capabilities }: PolicyGateOptions, action: PolicyAction, input: Input): PolicyEvaluation | null {
   const { principal, resource } = action.names ?? action;
   const read = readPayload(input); // null fields are treated as absent
   if (!read.ok) return null;
-  const record = typedRecord(read.value, inputType(set.types, actionOf(action).key));
-  const decimals = set.decimals.get(actionOf(action).key);
+  const record = typedRecord(read.value, inputType(set.types, cedarAction(action).key));
+  const decimals = set.decimals.get(cedarAction(action).key);
   const fields = new Map<string, bigint>();
   for (const [name, value] of record.entries())
     if (value instanceof Decimal && decimals?.has(name) === true)
       fields.set(name, value.value + (value.precise === null ? 0n : 1n));
-  const deed = { action: actionOf(action).id, resource, at: action.at, fields };
+  const capabilityRequest = { action: cedarAction(action).id, resource, at: action.at, fields };
   const context: RecordValue = new Map<string, Value>([
     ['input', record],
     ['retried', action.retried],
     ['at', new Datetime(BigInt(action.at))],
-    ['capable', (capabilities?.(principal) ?? []).some((each) => covers(each, deed))],
+    ['capable', (capabilities?.(principal) ?? []).some((each) => covers(each, capabilityRequest))],
   ]);
   const request = {
     principal: new EntityRef('Agent', principal),
-    action: actionOf(action),
+    action: cedarAction(action),
     resource: new EntityRef('Resource', resource),
     context,
     entities: set.entities,
@@ -196,7 +196,7 @@ function ask({ set, capabilities }: PolicyGateOptions, action: PolicyAction, inp
   return decide(set.index, request, applicable(set, action));
 }
 
-function isIn(set: PolicySet, group: PackLimit['group'], action: EntityRef): boolean {
+function isInGroup(set: PolicySet, group: PackLimit['group'], action: EntityRef): boolean {
   return set.index.actions.get(action.key)?.ancestors.has(new EntityRef('Action', group).key) ?? false;
 }
 
@@ -205,35 +205,35 @@ function isIn(set: PolicySet, group: PackLimit['group'], action: EntityRef): boo
  * shrink in proportion. Returns null if a field would not stay positive.
  */
 function trim(set: PolicySet, action: Action, input: Input): { input: Input; trims: readonly Trim[] } | null {
-  const ref = actionOf(action);
+  const ref = cedarAction(action);
   const limits = set.limits.filter(
-    (each) => isIn(set, each.group, ref) && (each.symbol === null || each.symbol === input['symbol']),
+    (each) => isInGroup(set, each.group, ref) && (each.symbol === null || each.symbol === input['symbol']),
   );
-  const of = (field: string): bigint | null => toDecimal(input[field] as Value)?.value ?? null;
-  const down = new Map<string, { before: bigint; after: bigint; limit: string }>();
+  const decimalField = (field: string): bigint | null => toDecimal(input[field] as Value)?.value ?? null;
+  const reductions = new Map<string, { before: bigint; after: bigint; limit: string }>();
   const lower = (field: string, before: bigint, after: bigint, limit: string): void => {
-    const known = down.get(field);
-    if (after < before && (known === undefined || after < known.after)) down.set(field, { before, after, limit });
+    const known = reductions.get(field);
+    if (after < before && (known === undefined || after < known.after)) reductions.set(field, { before, after, limit });
   };
-  const size = of('size');
+  const size = decimalField('size');
   for (const { id, field, max, trims } of limits) {
-    const value = of(field);
+    const value = decimalField(field);
     if (value === null) continue;
     if (trims === 'field') lower(field, value, max, id);
     // Scale the size by the same ratio as the limited field, rounding down.
     if (trims === 'size' && size !== null && value > max) lower('size', size, (size * max) / value, id);
   }
-  const smaller = down.get('size');
+  const smaller = reductions.get('size');
   if (smaller !== undefined) {
     if (smaller.after <= 0n) return null;
     for (const field of new Set(limits.filter((each) => each.trims === 'size').map((each) => each.field))) {
-      const value = of(field);
+      const value = decimalField(field);
       if (value !== null)
-        down.set(field, { before: value, after: (value * smaller.after) / smaller.before, limit: smaller.limit });
+        reductions.set(field, { before: value, after: (value * smaller.after) / smaller.before, limit: smaller.limit });
     }
   }
-  if ([...down.values()].some(({ after }) => after <= 0n)) return null;
-  const trims = [...down].map(([field, { before, after, limit }]) => ({
+  if ([...reductions.values()].some(({ after }) => after <= 0n)) return null;
+  const trims = [...reductions].map(([field, { before, after, limit }]) => ({
     intent: action.id,
     field,
     before: decimalText(before),

@@ -72,7 +72,7 @@ export function readPack(toml: unknown): PackResult {
   const pack = typeof name === 'string' && /^[a-z][a-z0-9_]*(\.[a-z0-9_]+)*$/.test(name) ? name : null;
   if (pack === null) problems.push('name is missing: write name = "trading_risk.v1"');
   if (typeof owner !== 'string' || owner === '') problems.push('owner is missing: name who reviews the pack');
-  if (!isWhole(days) || days < 1 || days > REVIEW_DAYS_MAX)
+  if (!isInteger(days) || days < 1 || days > REVIEW_DAYS_MAX)
     problems.push(`review_cadence_days must be a number of days, 1 to ${REVIEW_DAYS_MAX}`);
   const lastReview =
     typeof reviewed === 'string' && /^\d{4}-\d{2}-\d{2}$/.test(reviewed) ? Date.parse(`${reviewed}T00:00:00Z`) : Number.NaN;
@@ -90,7 +90,7 @@ export function readPack(toml: unknown): PackResult {
       if (typeof value === 'boolean') settings[path] = value;
       else problems.push(`${shown} must be true or false`);
     } else if (TEXTS.has(path) || NUMBERS.has(path)) {
-      if (NUMBERS.has(path) ? isWhole(value) : typeof value === 'string') settings[path] = String(value);
+      if (NUMBERS.has(path) ? isInteger(value) : typeof value === 'string') settings[path] = String(value);
       else problems.push(`${shown} must be ${NUMBERS.has(path) ? 'a whole number' : 'a string'}`);
     } else problems.push(`${shown} is not a known key and would not be enforced: correct or remove it`);
   };
@@ -137,7 +137,7 @@ export function packPolicies(pack: GuardrailPack): string {
 }
 
 /** The action groups that the pack has rules for. */
-export function guardedBy({ limits, requireStopLoss }: GuardrailPack): ReadonlySet<PackLimit['group']> {
+export function guardedGroups({ limits, requireStopLoss }: GuardrailPack): ReadonlySet<PackLimit['group']> {
   return new Set([...limits.map(({ group }) => group), ...(requireStopLoss ? (['guarded'] as const) : [])]);
 }
 
@@ -156,7 +156,7 @@ function isTable(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function isWhole(value: unknown): value is number {
+function isInteger(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value);
 }
 

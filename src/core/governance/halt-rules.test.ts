@@ -9,10 +9,10 @@ const breach = (source: string, name = 'drawdown', scope: string | null = null) 
 describe('what calls for a halt', () => {
   it('is what people do not say, and not what they say as often as they do', () => {
     const watch = new HaltWatchdog();
-    expect(watch.see(command('order.intent.route.v1'), 0)).toMatchObject({ level: 'FROZEN', rule: 'unusual-command' });
-    for (let n = 0; n < 3600; n++) expect(watch.see(command(), n * 1100)).toBe(null);
+    expect(watch.observe(command('order.intent.route.v1'), 0)).toMatchObject({ level: 'FROZEN', rule: 'unusual-command' });
+    for (let n = 0; n < 3600; n++) expect(watch.observe(command(), n * 1100)).toBe(null);
     const at = 3600 * 1100;
-    const answers = Array.from({ length: 700 }, (_, n) => watch.see(command(), at + n));
+    const answers = Array.from({ length: 700 }, (_, n) => watch.observe(command(), at + n));
     expect(answers.findIndex((answer) => answer !== null)).toBeGreaterThan(400); // ten times fifty a minute
     expect(answers.at(-1)).toMatchObject({ level: 'FROZEN', rule: 'command-rate' });
   });
@@ -28,7 +28,7 @@ describe('what calls for a halt', () => {
           now += after;
           fresh = [...fresh.filter(({ at }) => now - at < HALT_RULES.within), { at: now, source }];
           const due = fresh.length >= 3 && new Set(fresh.map((one) => one.source)).size >= 2;
-          expect(watch.see(breach(source), now) !== null).toBe(due);
+          expect(watch.observe(breach(source), now) !== null).toBe(due);
           if (due) fresh = [];
         }
       }),
@@ -36,6 +36,6 @@ describe('what calls for a halt', () => {
     );
     const watch = new HaltWatchdog();
     for (const name of ['unknown-position', 'bad-signature', 'gate-bypass'])
-      expect(watch.see(breach('a', name, 'venue/x'), 0)).toMatchObject({ level: 'HALTED', scope: 'venue/x', rule: name });
+      expect(watch.observe(breach('a', name, 'venue/x'), 0)).toMatchObject({ level: 'HALTED', scope: 'venue/x', rule: name });
   });
 });

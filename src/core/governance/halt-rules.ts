@@ -42,7 +42,7 @@ export const HALT_RULES: HaltRules = {
 };
 
 const MINUTE: Millis = 60_000;
-const PEOPLE_MAX = 1024; // the most operators to track; the least recently active one is evicted
+const OPERATORS_MAX = 1024; // the most operators to track; the least recently active one is evicted
 const BREACHES_MAX = 1024;
 
 export interface AutomaticHalt {
@@ -53,7 +53,7 @@ export interface AutomaticHalt {
   readonly reason: string;
 }
 
-interface Person {
+interface OperatorActivity {
   readonly minute: SlidingCounts;
   /** A moving average of commands per minute. */
   usual: number;
@@ -67,7 +67,7 @@ interface Report {
 
 export class HaltWatchdog {
   readonly #rules: HaltRules;
-  readonly #people = new Map<string, Person>();
+  readonly #operators = new Map<string, OperatorActivity>();
   readonly #reports = new Map<string, Report[]>();
 
   constructor(rules: HaltRules = HALT_RULES) {
@@ -75,9 +75,9 @@ export class HaltWatchdog {
   }
 
   /** Returns the halt that an observation triggers, or null. `now` must never decrease. */
-  see(seen: Observed, now: Millis): AutomaticHalt | null {
-    if (seen.kind === 'asked') return { ...seen, rule: 'asked', reason: `${seen.by}: ${seen.reason}` };
-    return seen.kind === 'command' ? this.#command(seen, now) : this.#breach(seen, now);
+  observe(observation: Observed, now: Millis): AutomaticHalt | null {
+    if (observation.kind === 'asked') return { ...observation, rule: 'asked', reason: `${observation.by}: ${observation.reason}` };
+    return observation.kind === 'command' ? this.#command(observation, now) : this.#breach(observation, now);
   }
 
   #command({ by, name, from, home }: Extract<Observed, { kind: 'command' }>, now: Millis): AutomaticHalt | null {
@@ -87,16 +87,16 @@ export class HaltWatchdog {
       return freeze('unknown-host', `${by} belongs to machine ${home} and was used on ${from ?? 'one that it does not name'}`);
     if (agentsOnly.includes(name.split('.', 1)[0]!))
       return freeze('unusual-command', `${by} said ${name}, which only agents say`);
-    const person = this.#person(by, now);
-    if (now - person.since >= MINUTE) {
+    const activity = this.#operatorActivity(by, now);
+    if (now - activity.since >= MINUTE) {
       // Cap each sample at `min`, so that a flood cannot raise the usual rate.
-      person.usual += (Math.min(person.minute.sum(0, now), min) - person.usual) / 10;
-      person.since = now;
+      activity.usual += (Math.min(activity.minute.sum(0, now), min) - activity.usual) / 10;
+      activity.since = now;
     }
-    person.minute.add(0, now);
-    const count = person.minute.sum(0, now);
-    if (count <= Math.max(min, times * person.usual)) return null;
-    return freeze('command-rate', `${count} commands of ${by} within a minute, where ${Math.ceil(person.usual)} are usual`);
+    activity.minute.add(0, now);
+    const count = activity.minute.sum(0, now);
+    if (count <= Math.max(min, times * activity.usual)) return null;
+    return freeze('command-rate', `${count} commands of ${by} within a minute, where ${Math.ceil(activity.usual)} are usual`);
   }
 
   #breach({ breach, scope, source, detail }: Extract<Observed, { kind: 'breach' }>, now: Millis): AutomaticHalt | null {
@@ -115,11 +115,11 @@ export class HaltWatchdog {
     return { level: 'HALTED', scope, rule: breach, reason: `${detail} (${by})` };
   }
 
-  #person(by: string, now: Millis): Person {
-    const person = this.#people.get(by) ?? { minute: new SlidingCounts(1, 12, MINUTE / 12), usual: 0, since: now };
-    this.#people.delete(by);
-    this.#people.set(by, person);
-    if (this.#people.size > PEOPLE_MAX) this.#people.delete(this.#people.keys().next().value!);
-    return person;
+  #operatorActivity(by: string, now: Millis): OperatorActivity {
+    const activity = this.#operators.get(by) ?? { minute: new SlidingCounts(1, 12, MINUTE / 12), usual: 0, since: now };
+    this.#operators.delete(by);
+    this.#operators.set(by, activity);
+    if (this.#operators.size > OPERATORS_MAX) this.#operators.delete(this.#operators.keys().next().value!);
+    return activity;
   }
 }

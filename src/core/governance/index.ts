@@ -34,8 +34,8 @@ export {
   type PolicyIndex,
   type PolicySource,
 } from './compile.ts';
-export { type Answer, decide, type PolicyFailure, type PolicyRequest, withActions } from './decide.ts';
-export { actionsOf } from './schema.ts';
+export { type PolicyEvaluation, decide, type PolicyFailure, type PolicyRequest, withActions } from './decide.ts';
+export { actionEntities } from './schema.ts';
 export { type GuardrailPack, type PackLimit, packPolicies, type PackResult, readPack, reviewDue } from './guardrails.ts';
 export { typedRecord } from './typed-values.ts';
 export {
@@ -65,7 +65,7 @@ export {
   verifyCapability,
 } from './capability.ts';
 export {
-  actionOf,
+  cedarAction,
   createGate,
   type PolicyAction,
   type PolicyDecision,

@@ -7,7 +7,7 @@ import { asSet, orderable } from './extensions.ts';
 import { EntityRef, equal, fail, long, type Long, type RecordValue, SetValue, typeName, type Value } from './values.ts';
 
 /** A request, with the principal's entity data already looked up because most policies need it. */
-export interface Question {
+export interface EvaluationRequest {
   readonly principal: EntityRef;
   readonly action: EntityRef;
   readonly resource: EntityRef;
@@ -45,35 +45,35 @@ function attributeOf(data: EntityData | undefined, ref: EntityRef, name: string)
   return data.attributes.get(name) ?? fail(`${ref.type}::${JSON.stringify(ref.id)} has no attribute ${JSON.stringify(name)}`);
 }
 
-function attribute(question: Question, value: Value, name: string): Value {
+function attribute(request: EvaluationRequest, value: Value, name: string): Value {
   if (value instanceof Map) return field(value, name);
-  if (value instanceof EntityRef) return attributeOf(question.entities.get(value.key), value, name);
+  if (value instanceof EntityRef) return attributeOf(request.entities.get(value.key), value, name);
   return fail(`type error: expected record or entity, got ${typeName(value)}`);
 }
 
-function has(question: Question, value: Value, name: string): boolean {
+function has(request: EvaluationRequest, value: Value, name: string): boolean {
   if (value instanceof Map) return value.has(name);
-  if (value instanceof EntityRef) return question.entities.get(value.key)?.attributes.has(name) ?? false;
+  if (value instanceof EntityRef) return request.entities.get(value.key)?.attributes.has(name) ?? false;
   return fail(`type error: expected record or entity, got ${typeName(value)}`);
 }
 
-function hasPath(question: Question, value: Value, names: readonly string[]): boolean {
+function hasPath(request: EvaluationRequest, value: Value, names: readonly string[]): boolean {
   let at = value;
   for (const [i, name] of names.entries()) {
-    if (!has(question, at, name)) return false;
-    if (i < names.length - 1) at = attribute(question, at, name);
+    if (!has(request, at, name)) return false;
+    if (i < names.length - 1) at = attribute(request, at, name);
   }
   return true;
 }
 
-function hasTag(question: Question, value: Value, name: Value): boolean {
+function hasTag(request: EvaluationRequest, value: Value, name: Value): boolean {
   const [ref, tag] = [entity(value), text(name)];
-  return question.entities.get(ref.key)?.tags.has(tag) ?? false;
+  return request.entities.get(ref.key)?.tags.has(tag) ?? false;
 }
 
-function getTag(question: Question, value: Value, name: Value): Value {
+function getTag(request: EvaluationRequest, value: Value, name: Value): Value {
   const [ref, tag] = [entity(value), text(name)];
-  const data = question.entities.get(ref.key);
+  const data = request.entities.get(ref.key);
   if (data === undefined) return fail(`entity ${ref.type}::${JSON.stringify(ref.id)} does not exist`);
   return data.tags.get(tag) ?? fail(`${ref.type}::${JSON.stringify(ref.id)} has no tag ${JSON.stringify(tag)}`);
 }
@@ -82,9 +82,9 @@ function within(data: EntityData | undefined, ref: EntityRef, key: string): bool
   return ref.key === key || (data !== undefined && data.ancestors.has(key));
 }
 
-function isIn(question: Question, left: Value, right: Value): boolean {
+function isIn(request: EvaluationRequest, left: Value, right: Value): boolean {
   const ref = entity(left);
-  const data = question.entities.get(ref.key);
+  const data = request.entities.get(ref.key);
   if (right instanceof EntityRef) return within(data, ref, right.key);
   if (!(right instanceof SetValue)) return fail(`type error: expected set or entity, got ${typeName(right)}`);
   return Array.from(right, entity).some((each) => within(data, ref, each.key));
@@ -94,8 +94,8 @@ function isType(value: Value, type: string): boolean {
   return entity(value).type === type;
 }
 
-function isTypeIn(question: Question, left: Value, type: string, right: () => Value): boolean {
-  return isType(left, type) && isIn(question, left, right());
+function isTypeIn(request: EvaluationRequest, left: Value, type: string, right: () => Value): boolean {
+  return isType(left, type) && isIn(request, left, right());
 }
 
 function less(a: Value, b: Value): boolean {

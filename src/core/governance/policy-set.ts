@@ -8,7 +8,7 @@ import type { Reviewer } from './activation.ts';
 import { compilePolicies, type CompileProblem, type PolicyIndex, type PolicySource } from './compile.ts';
 import { EntityStore, readEntities } from './entities.ts';
 import { canonicalPack, type GuardrailPack, packPolicies, type PackLimit } from './guardrails.ts';
-import { actionsOf, decimalInputs } from './schema.ts';
+import { actionEntities, decimalInputs } from './schema.ts';
 import { type SchemaTypes, schemaTypes } from './schema-types.ts';
 import { typedEntity, typeErrors } from './typed-values.ts';
 import { EvaluationError, showValue } from './values.ts';
@@ -56,7 +56,7 @@ export function guardrailPolicies(packs: readonly GuardrailPack[]): string {
 export function makePolicySet(input: PolicySetInput): PolicySetResult {
   const { policies, schema, packs, entities, reviewers, contracts } = input;
   assert(packs.length <= PACKS_MAX, `a policy set has at most ${PACKS_MAX} packs`);
-  const compiled = compilePolicies(policies, actionsOf(schema));
+  const compiled = compilePolicies(policies, actionEntities(schema));
   if (!compiled.ok) return compiled;
   const read = readEntities(entities);
   if (!read.ok) return { ok: false, problems: [{ policy: 'entities', problem: read.problem }] };
@@ -92,15 +92,15 @@ export function entityTypeErrors({ entities }: PolicySet): string[] {
 /** Computes the hash that identifies a set, without compiling it. */
 export function policySetHash({ policies, schema, packs, entities, reviewers, contracts }: PolicySetInput): string {
   const sorted = policies.map(({ id, json }) => ({ id, json })).toSorted((a, b) => (a.id < b.id ? -1 : 1));
-  const says = Object.fromEntries(contracts.map(({ type, hash }) => [type, hash]));
-  const all = { policies: sorted, schema, packs: packs.map(canonicalPack), entities, reviewers, contracts: says };
-  return sha256Hex(canonicalJson(plain(all)));
+  const contractHashes = Object.fromEntries(contracts.map(({ type, hash }) => [type, hash]));
+  const all = { policies: sorted, schema, packs: packs.map(canonicalPack), entities, reviewers, contracts: contractHashes };
+  return sha256Hex(canonicalJson(encodeBigints(all)));
 }
 
 /** Replaces each bigint (a long beyond 2^53) with `{ Long: "..." }`, so that canonical JSON can represent it. */
-function plain(value: unknown): unknown {
+function encodeBigints(value: unknown): unknown {
   if (typeof value === 'bigint') return { Long: String(value) };
-  if (Array.isArray(value)) return value.map(plain);
+  if (Array.isArray(value)) return value.map(encodeBigints);
   if (typeof value !== 'object' || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, plain(each)]));
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, encodeBigints(each)]));
 }

@@ -66,7 +66,7 @@ interface Constants {
 function collect(json: unknown, found: Constants): void {
   if (typeof json !== 'object' || json === null) return;
   for (const [name, each] of Object.entries(json)) {
-    const called = EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : argumentOf(each);
+    const called = EXTENSIONS[name === 'ip' ? 'ipaddr' : name] === undefined ? null : firstStringArgument(each);
     if (called !== null) addTo(found.extensions, name === 'ip' ? 'ipaddr' : name, called);
     if (name === 'Value' && typeof each === 'number') for (const near of [each - 1, each, each + 1]) found.longs.add(near);
     if (name === 'Value' && typeof each === 'string') found.texts.add(each);
@@ -80,7 +80,7 @@ function collect(json: unknown, found: Constants): void {
   }
 }
 
-function argumentOf(json: unknown): string | null {
+function firstStringArgument(json: unknown): string | null {
   const value: unknown = Array.isArray(json) ? (json[0] as { Value?: unknown } | undefined)?.Value : null;
   return typeof value === 'string' ? value : null;
 }
@@ -152,11 +152,11 @@ export function randomRequests(
   return () => {
     const { id, principals, resources, context } = pick(actions);
     const [principal, resource] = [entity(pick(principals)), entity(pick(resources))];
-    const own = keyOf(principal) === keyOf(resource) ? data(principal) : [...data(principal), ...data(resource)];
+    const own = uidKey(principal) === uidKey(resource) ? data(principal) : [...data(principal), ...data(resource)];
     return { principal, action: { type: 'Action', id }, resource, context: record(context, 0), entities: own };
   };
 }
 
-function keyOf({ type, id }: Uid): string {
+function uidKey({ type, id }: Uid): string {
   return `${type}\0${id}`;
 }

@@ -4,7 +4,7 @@
  * contracts. The runtime then refuses to start such a host.
  */
 import { InvalidOptionError } from '../kernel/index.ts';
-import { type Bump, compareEditions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
+import { type Bump, compareVersions, type Contract, type ContractTerms, restoreContract } from '../protocol/index.ts';
 
 /** A contract as plain data, as `skein contracts show` writes it. */
 export interface ContractDocument extends ContractTerms {
@@ -27,8 +27,8 @@ export function readContract(json: unknown): ReadContract {
     return { ok: false, problem: 'not a contract document: skein contracts show <name> --json writes one' };
   try {
     const { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = terms;
-    const said = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
-    const known = Object.fromEntries(Object.entries(said).filter(([, value]) => value !== undefined));
+    const statedTerms = { minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
+    const known = Object.fromEntries(Object.entries(statedTerms).filter(([, value]) => value !== undefined));
     const contract = restoreContract(type, jsonSchema, known);
     contract.check(null); // forces compilation, which may throw
     return { ok: true, contract };
@@ -52,10 +52,10 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
     const old = before.find(({ type }) => type === contract.type);
     if (old === undefined) return [{ before: null, after: contract, bump: 'none', problem: null }];
     if (old.hash === contract.hash) return [];
-    const { live, bump } = compareEditions({ schema: old.schema, terms: old }, { schema: contract.schema, terms: contract });
+    const { live, bump } = compareVersions({ schema: old.schema, terms: old }, { schema: contract.schema, terms: contract });
     const { type, minor } = contract;
-    const no = [live.backward, live.forward].find(({ answer }) => answer !== 'yes');
-    const why = no === undefined || no.answer === 'yes' ? '' : ` (${no.path} ${no.rule})`;
+    const failed = [live.backward, live.forward].find(({ answer }) => answer !== 'yes');
+    const why = failed === undefined || failed.answer === 'yes' ? '' : ` (${failed.path} ${failed.rule})`;
     const problem =
       bump === 'major'
         ? `${type} is not compatible with the active version${why}: give it a new version`
@@ -67,17 +67,17 @@ export function contractChanges(before: readonly Contract[], after: readonly Con
 }
 
 /**
- * Selects the contracts in `spoken` that differ from their reviewed version, or that were never reviewed and are not built in
- * (`own`). `succeeds` exempts a built-in contract that is a compatible successor of the reviewed version.
+ * Selects the contracts in `used` that differ from their reviewed version, or that were never reviewed and are not built in
+ * (`isBuiltIn`). `isCompatibleSuccessor` exempts a built-in contract that is a compatible successor of the reviewed version.
  */
 export function unreviewedContracts(
   inForce: readonly Contract[],
-  spoken: readonly Contract[],
-  own: (contract: Contract) => boolean,
-  succeeds: (contract: Contract, reviewed: Contract) => boolean = () => false,
+  used: readonly Contract[],
+  isBuiltIn: (contract: Contract) => boolean,
+  isCompatibleSuccessor: (contract: Contract, reviewed: Contract) => boolean = () => false,
 ): readonly Contract[] {
-  return spoken.filter((contract) => {
+  return used.filter((contract) => {
     const reviewed = inForce.find(({ type }) => type === contract.type);
-    return reviewed === undefined ? !own(contract) : reviewed.hash !== contract.hash && !succeeds(contract, reviewed);
+    return reviewed === undefined ? !isBuiltIn(contract) : reviewed.hash !== contract.hash && !isCompatibleSuccessor(contract, reviewed);
   });
 }

@@ -21,7 +21,7 @@ function actionsIn(schema: unknown): readonly { readonly ref: EntityRef; readonl
   });
 }
 
-export function actionsOf(schema: unknown): readonly EntityInput[] {
+export function actionEntities(schema: unknown): readonly EntityInput[] {
   return actionsIn(schema).map(({ ref, action }) => ({
     ref,
     attributes: NONE,

@@ -66,13 +66,13 @@ class IllTypedRecord extends Map<string, Value> {
   }
 }
 
-function mapRecord(record: RecordValue, typeOf: (name: string) => DeclaredType | null): RecordValue {
+function mapRecord(record: RecordValue, declaredType: (name: string) => DeclaredType | null): RecordValue {
   if (record.size === 0) return record;
   const values = new Map<string, Value>();
   let errors: Map<string, string> | null = null;
   for (const [name, value] of record) {
     try {
-      values.set(name, typedValue(value, typeOf(name)));
+      values.set(name, typedValue(value, declaredType(name)));
     } catch (error) {
       if (!(error instanceof EvaluationError)) throw error;
       values.set(name, value);
@@ -92,7 +92,7 @@ function typedValue(value: Value, type: DeclaredType | null): Value {
         ? new SetValue(Array.from(value, (each) => typedValue(each, type.element)))
         : mismatch('set', value);
     case 'entity': {
-      const ref = entityOf(value);
+      const ref = toEntityRef(value);
       if (ref?.type !== type.type) return mismatch(`entity of type ${type.type}`, ref ?? value);
       return type.ids === null || type.ids.includes(ref.id) ? ref : fail(`${showValue(ref)} is not in the schema's enumeration`);
     }
@@ -101,13 +101,13 @@ function typedValue(value: Value, type: DeclaredType | null): Value {
     case 'string':
       return typeName(value) === type.kind ? value : mismatch(type.kind, value);
     default: {
-      const made = extensionOf(value, type.kind);
+      const made = toExtensionValue(value, type.kind);
       return typeName(made) === type.kind ? made : mismatch(type.kind, made);
     }
   }
 }
 
-function entityOf(value: Value): EntityRef | null {
+function toEntityRef(value: Value): EntityRef | null {
   if (value instanceof EntityRef) return value;
   if (!(value instanceof Map)) return null;
   const fields = value as RecordValue;
@@ -115,7 +115,7 @@ function entityOf(value: Value): EntityRef | null {
   return read.ok ? read.value : null;
 }
 
-function extensionOf(value: Value, kind: string): Value {
+function toExtensionValue(value: Value, kind: string): Value {
   if (kind === 'decimal' && typeof value === 'number') return decimalOfNumber(value);
   const exact = kind === 'decimal' ? toDecimal(value) : null;
   if (exact !== null) return exact;

@@ -93,7 +93,7 @@ export class SetValue {
   readonly #rest = new Map<string, Value>();
   constructor(members: Iterable<Value>) {
     for (const each of members) {
-      if (typeof each === 'object') this.#rest.set(keyOf(each), each);
+      if (typeof each === 'object') this.#rest.set(canonicalValueKey(each), each);
       else this.#plain.add(each);
     }
   }
@@ -103,7 +103,7 @@ export class SetValue {
   }
 
   has(value: Value): boolean {
-    return typeof value === 'object' ? this.#rest.has(keyOf(value)) : this.#plain.has(value);
+    return typeof value === 'object' ? this.#rest.has(canonicalValueKey(value)) : this.#plain.has(value);
   }
 
   *[Symbol.iterator](): Generator<Value> {
@@ -113,19 +113,19 @@ export class SetValue {
 }
 
 /** A canonical text that is equal exactly for equal values. */
-export function keyOf(value: Value): string {
+export function canonicalValueKey(value: Value): string {
   if (typeof value === 'string') return JSON.stringify(value);
   if (typeof value !== 'object') return String(value);
   if (value instanceof EntityRef) return `e${JSON.stringify(value.key)}`;
   if (value instanceof SetValue)
-    return `s[${Array.from(value, keyOf)
+    return `s[${Array.from(value, canonicalValueKey)
       .toSorted((a, b) => (a < b ? -1 : 1))
       .join()}]`;
   if (value instanceof Decimal) return value.precise === null ? `d${value.value}` : `f${value.precise}`;
   if (value instanceof Datetime) return `t${value.ms}`;
   if (value instanceof Duration) return `u${value.ms}`;
   if (value instanceof IpAddress) return `i${value.bits}/${value.address}/${value.prefix}`;
-  const fields = [...value].map(([name, each]) => `${JSON.stringify(name)}:${keyOf(each)}`);
+  const fields = [...value].map(([name, each]) => `${JSON.stringify(name)}:${canonicalValueKey(each)}`);
   return `r{${fields.toSorted((a, b) => (a < b ? -1 : 1)).join()}}`;
 }
 
@@ -134,7 +134,7 @@ export function equal(a: Value, b: Value): boolean {
   if (a === b) return true;
   if (typeof a !== 'object' || typeof b !== 'object') return false;
   if (a instanceof EntityRef) return b instanceof EntityRef && a.key === b.key;
-  return keyOf(a) === keyOf(b);
+  return canonicalValueKey(a) === canonicalValueKey(b);
 }
 
 export function typeName(value: Value): string {
@@ -171,7 +171,7 @@ export function showValue(value: Value, max = 200): string {
       ? `${value.type}::${JSON.stringify(value.id)}`
       : value instanceof Decimal
         ? (value.precise?.toString() ?? decimalText(value.value))
-        : keyOf(value);
+        : canonicalValueKey(value);
   return text.length > max ? `${text.slice(0, max)}...` : text;
 }
 

@@ -3,12 +3,12 @@
  * are valid only while that input is handled.
  */
 import type { Id, Millis, Random } from '../kernel/index.ts';
-import type { ColdRoomInput, Context, LocalInput, Room, StoredRecord } from '../ports/index.ts';
+import type { ColdActorInput, Context, LocalInput, Actor, StoredRecord } from '../ports/index.ts';
 import type { Batch } from './batch.ts';
 import { Collector } from './collector.ts';
 
 export class ActorSlot {
-  readonly room: Room<ColdRoomInput | LocalInput>;
+  readonly room: Actor<ColdActorInput | LocalInput>;
   readonly #context: { -readonly [K in keyof Context]: Context[K] };
   readonly #collector: Collector;
   readonly #journaled: boolean;
@@ -17,7 +17,7 @@ export class ActorSlot {
 
   /** If `journaled` is set, the ids that each input generates are recorded for the journal. */
   constructor(
-    room: Room,
+    actor: Actor,
     of: { readonly random: Random; readonly host: string; readonly incarnation: number },
     nextId: () => Id,
     journaled: boolean,
@@ -28,9 +28,9 @@ export class ActorSlot {
       return id;
     };
     const draw = journaled ? drawn : nextId;
-    this.room = room;
+    this.room = actor;
     this.#context = { now: 0, random: of.random, nextId: draw, host: of.host, incarnation: of.incarnation, causation: null };
-    this.#collector = new Collector(room.name, room.recordVersion, draw);
+    this.#collector = new Collector(actor.name, actor.recordVersion, draw);
     this.#journaled = journaled;
   }
 
@@ -40,7 +40,7 @@ export class ActorSlot {
   }
 
   /** Returns the ids that the actor generated, or null without a journal. Throws if the actor does. */
-  handle(input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
+  handle(input: ColdActorInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): readonly Id[] | null {
     if (this.#journaled) this.#ids = [];
     this.#context.now = now;
     this.#context.causation = causation;

@@ -66,7 +66,7 @@ export class Admission {
 
   register(contract: Contract, room: string): void {
     const durableMs = `skein_host_durable_ms{contract="${contract.type}"}`;
-    this.#targets.set(contract.type, { contract, room, durableMs, namesSender: fleet.NAMES_SENDER.has(contract.type) });
+    this.#targets.set(contract.type, { contract, room, durableMs, namesSender: fleet.CONTRACTS_WITH_SENDER.has(contract.type) });
     this.#lastType = '';
     this.#lastTarget = undefined;
   }

@@ -4,12 +4,12 @@ import type { Envelope, Refusal } from '../protocol/index.ts';
 import type { InFlight } from './in-flight.ts';
 import type { Message } from './message.ts';
 import type { Pending } from './pending.ts';
-import type { Activity, AuditEntry, Diagnosis, Draft, LedgerDraft, RecordWrite, StoreQuery, Tried } from '../ports/index.ts';
+import type { Activity, AuditEntry, Diagnosis, Draft, LedgerDraft, RecordWrite, StoreQuery, FailedAttempt } from '../ports/index.ts';
 
 export const RECORD_BYTES_MAX: number = 256 * 1024; // a quarter of a frame: four records still travel together
 const OWN_RECORD_CHARS_MAX = 48 * 1024 * 1024; // the largest message, written as text inside a dead letter
 export const HOST_RECORD_VERSION = 1;
-const FEW = 8; // up to this many writes are searched linearly; most turns have fewer
+const LINEAR_SEARCH_MAX = 8; // up to this many writes are searched linearly; most turns have fewer
 
 /** One `perform` or `cancel`, in the order given. */
 export type ActivityOrder =
@@ -69,8 +69,8 @@ class Write implements RecordWrite {
   readonly version: number;
   readonly value: string | null;
 
-  constructor(room: string, table: string, key: string, version: number, value: string | null) {
-    this.room = room;
+  constructor(actor: string, table: string, key: string, version: number, value: string | null) {
+    this.room = actor;
     this.table = table;
     this.key = key;
     this.version = version;
@@ -97,7 +97,7 @@ class Entry implements LedgerDraft {
 /** The writes of a batch. Only the last write of each record is kept, in the position of its first. */
 export class Writes {
   readonly list: RecordWrite[] = [];
-  /** By key: the index of the last write with that key. Built once there are more than `FEW`. */
+  /** By key: the index of the last write with that key. Built once there are more than `LINEAR_SEARCH_MAX`. */
   #places: Map<string, number> | null = null;
   /** By index: the previous write with the same key in another table, or -1. */
   readonly #before: number[] = [];
@@ -107,33 +107,33 @@ export class Writes {
     this.#observer = observer;
   }
 
-  set(room: string, version: number, table: string, key: string, value: string | null): void {
+  set(actor: string, version: number, table: string, key: string, value: string | null): void {
     const { list } = this;
     value?.charCodeAt(0); // flattens a concatenated string, whose parts would otherwise stay in memory with the record
-    const write = new Write(room, table, key, version, value);
-    const at = list.length <= FEW ? this.#search(room, table, key) : this.#lookUp(room, table, key);
+    const write = new Write(actor, table, key, version, value);
+    const at = list.length <= LINEAR_SEARCH_MAX ? this.#search(actor, table, key) : this.#lookUp(actor, table, key);
     if (at < 0) list.push(write);
     else list[at] = write;
     this.#observer?.wrote(write);
   }
 
-  #search(room: string, table: string, key: string): number {
+  #search(actor: string, table: string, key: string): number {
     for (let at = 0; at < this.list.length; at++) {
       const write = this.list[at]!;
-      if (write.key === key && write.table === table && write.room === room) return at;
+      if (write.key === key && write.table === table && write.room === actor) return at;
     }
     return -1;
   }
 
   /** Returns the index of the record's write, or -1 after noting that it is appended next. */
-  #lookUp(room: string, table: string, key: string): number {
+  #lookUp(actor: string, table: string, key: string): number {
     if (this.#places === null) {
       this.#places = new Map();
       for (let at = 0; at < this.list.length; at++) this.#note(this.#places, this.list[at]!.key, at);
     }
     for (let at = this.#places.get(key) ?? -1; at >= 0; at = this.#before[at]!) {
       const write = this.list[at]!;
-      if (write.table === table && write.room === room) return at;
+      if (write.table === table && write.room === actor) return at;
     }
     this.#note(this.#places, key, this.list.length);
     return -1;
@@ -150,7 +150,7 @@ export interface Buried {
   readonly room: string;
   readonly envelope: Envelope;
   readonly refusal: Refusal;
-  readonly tries: readonly Tried[];
+  readonly tries: readonly FailedAttempt[];
   readonly diagnosis: Diagnosis | undefined;
 }
 
@@ -177,20 +177,20 @@ export class Batch {
     this.writes = new Writes(observer);
   }
 
-  put(room: string, version: number, table: string, key: string, value: Json | null): void {
+  put(actor: string, version: number, table: string, key: string, value: Json | null): void {
     const text = value === null ? null : canonicalJson(value);
     if (text !== null && text.length > RECORD_BYTES_MAX)
       assert(
         false,
-        `record ${room}/${table}/${key} has ${text.length} characters, the limit is ${RECORD_BYTES_MAX}: store large data in a blob`,
+        `record ${actor}/${table}/${key} has ${text.length} characters, the limit is ${RECORD_BYTES_MAX}: store large data in a blob`,
       );
-    this.writes.set(room, version, table, key, text);
+    this.writes.set(actor, version, table, key, text);
   }
 
   /** A record whose canonical JSON is known already: the host's own. */
-  putText(room: string, version: number, table: string, key: string, value: string): void {
-    checkOwn(room, table, key, value);
-    this.writes.set(room, version, table, key, value);
+  putText(actor: string, version: number, table: string, key: string, value: string): void {
+    checkOwn(actor, table, key, value);
+    this.writes.set(actor, version, table, key, value);
   }
 
   audit(entry: AuditEntry, id: Id, causation: Id | null, time: Millis): void {
@@ -203,7 +203,7 @@ export class Batch {
   }
 }
 
-function checkOwn(room: string, table: string, key: string, value: string): void {
+function checkOwn(actor: string, table: string, key: string, value: string): void {
   if (value.length > OWN_RECORD_CHARS_MAX)
-    assert(false, `record ${room}/${table}/${key} has ${value.length} characters, the limit is ${OWN_RECORD_CHARS_MAX}`);
+    assert(false, `record ${actor}/${table}/${key} has ${value.length} characters, the limit is ${OWN_RECORD_CHARS_MAX}`);
 }

@@ -3,11 +3,11 @@
  * has to return what was durable when it was queried. Newer writes stay in an overlay, which is applied when the result is
  * handled, so a result is never stale.
  */
-import { PassingMap } from '../kernel/index.ts';
+import { HighChurnMap } from '../kernel/index.ts';
 import { compareKeys, isInRange } from '../ports/cold-records.ts';
 import type { RecordWrite, Store, StoredWrite, StoreError, StoreQuery, TableName } from '../ports/index.ts';
 
-type Overlay = PassingMap<string, RecordWrite>;
+type Overlay = HighChurnMap<string, RecordWrite>;
 
 interface Read<T> {
   readonly query: StoreQuery;
@@ -31,7 +31,7 @@ export class ColdReads<T> {
   /** By actor and table. */
   readonly #overlays = new Map<string, Map<string, Overlay>>();
   /** Reads by their number, from `#handled` to `#requested`. */
-  readonly #reads = new PassingMap<number, Read<T>>();
+  readonly #reads = new HighChurnMap<number, Read<T>>();
   #requested = 0;
   #handled = 0;
   #unsent: Read<T>[] = [];
@@ -42,14 +42,14 @@ export class ColdReads<T> {
   constructor(store: Store, tables: readonly TableName[], answered: (error: StoreError | null) => void) {
     this.#store = store;
     this.#answered = answered;
-    for (const [room, table] of tables) {
-      const overlays = this.#overlays.get(room) ?? new Map<string, Overlay>();
-      this.#overlays.set(room, overlays.set(table, new PassingMap()));
+    for (const [actor, table] of tables) {
+      const overlays = this.#overlays.get(actor) ?? new Map<string, Overlay>();
+      this.#overlays.set(actor, overlays.set(table, new HighChurnMap()));
     }
   }
 
-  isCold(room: string, table: string): boolean {
-    return this.#overlay(room, table) !== undefined;
+  isCold(actor: string, table: string): boolean {
+    return this.#overlay(actor, table) !== undefined;
   }
 
   /** Must see every write as it is made. */
@@ -145,8 +145,8 @@ export class ColdReads<T> {
     }
   }
 
-  #overlay(room: string, table: string): Overlay | undefined {
-    return this.#overlays.get(room)?.get(table);
+  #overlay(actor: string, table: string): Overlay | undefined {
+    return this.#overlays.get(actor)?.get(table);
   }
 }
 

@@ -10,7 +10,7 @@ const SCOPES_MAX = 16;
 
 export class Collector {
   readonly effects: ColdEffects;
-  readonly #room: string;
+  readonly #actor: string;
   #batch: Batch | null = null;
   #causation: Id | null = null;
   #now: Millis = 0;
@@ -18,7 +18,7 @@ export class Collector {
   #loading = false;
 
   constructor(room: string, version: number, nextId: () => Id) {
-    this.#room = room;
+    this.#actor = room;
     // Own enumerable functions, because wrappers of an actor spread this object.
     this.effects = {
       put: (table, key, value) => this.#current().put(room, version, table, key, value),
@@ -77,13 +77,13 @@ export class Collector {
   }
 
   #current(): Batch {
-    if (this.#batch === null) assert(false, `actor ${this.#room} used its Effects object after the handler returned`);
+    if (this.#batch === null) assert(false, `actor ${this.#actor} used its Effects object after the handler returned`);
     return this.#batch;
   }
 
   #unlessLoading(what: string): Batch {
     if (this.#loading)
-      assert(false, `actor ${this.#room} called ${what} while loading; only timer, put, read and measure are allowed there`);
+      assert(false, `actor ${this.#actor} called ${what} while loading; only timer, put, read and measure are allowed there`);
     return this.#current();
   }
 }

@@ -85,10 +85,10 @@ export class DeadLetters {
     };
     const text = canonicalJson(letter);
     this.remove(key, batch);
-    batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, text);
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, text);
     this.#keep(letter, text.length);
     const body = { letter: key, ...attestedFields(letter), reason: last.reason, detail: last.detail };
-    batch.audit({ kind: 'input.refused', body }, id(), host.messageIn(letter), now);
+    batch.audit({ kind: 'input.refused', body }, id(), host.letterMessageId(letter), now);
     batch.measures.push({ name: 'skein_host_dead_letters_total', value: 1 });
     for (const [oldest, { letter: old }] of this.#letters) {
       if ((this.#letters.size <= LETTERS_MAX && this.#chars <= CHARS_MAX) || oldest === key) break;
@@ -99,7 +99,7 @@ export class DeadLetters {
         reason: 'overloaded',
         detail: 'evicted to make space for newer dead letters',
       };
-      batch.audit({ kind: 'input.refused', body: gone }, id(), host.messageIn(old), now);
+      batch.audit({ kind: 'input.refused', body: gone }, id(), host.letterMessageId(old), now);
     }
   }
 
@@ -114,15 +114,15 @@ export class DeadLetters {
     this.#unverified.delete(key);
     this.#letters.delete(key);
     this.#chars -= held.chars;
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, host.DEAD_TABLE, key, null);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, null);
   }
 
   /** The keys of the outgoing letters that an actor revokes with this idempotency key. */
-  revoked(room: string, idempotencyKey: string): readonly string[] {
+  revoked(actor: string, idempotencyKey: string): readonly string[] {
     const named = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`; // inside a string its quotes would be escaped
     const all = [...this.#letters.values()].map(({ letter }) => letter);
     return all
-      .filter((each) => each.kind === 'out' && each.room === room && each.bytes?.includes(named) === true)
+      .filter((each) => each.kind === 'out' && each.room === actor && each.bytes?.includes(named) === true)
       .map(({ key }) => key);
   }
 

@@ -8,13 +8,13 @@
  *   seen-state/state            the secret of the hash, and the progress of the sweep for expired keys
  */
 import { host } from '../contracts/index.ts';
-import { canonicalJson, type Json, type Millis, PassingMap, sha256Hex } from '../kernel/index.ts';
+import { canonicalJson, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import { hashKey, type KeySecret } from '../structures/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
-import { type Kept, KeyCache } from './key-cache.ts';
-import { counts, Lookup, Slot } from './key-lookup.ts';
+import { type StoredKey, KeyCache } from './key-cache.ts';
+import { isUnexpired, Lookup, Slot } from './key-lookup.ts';
 
 export const SKEW: Millis = 2000;
 export const KEYS_TABLE = 'seen';
@@ -49,8 +49,8 @@ interface State {
 export class Dedupe {
   readonly #options: DedupeOptions;
   readonly #cache: KeyCache;
-  readonly #slots = new PassingMap<string, Slot>();
-  #unasked: Slot[] = [];
+  readonly #slots = new HighChurnMap<string, Slot>();
+  #unrequested: Slot[] = [];
   /** Null until the first key is stored. */
   #state: State | null = null;
   #secret: { readonly text: string; readonly first: KeySecret; readonly second: KeySecret } | null = null;
@@ -82,26 +82,26 @@ export class Dedupe {
       this.inherit({ key, until, result }, agent, now, batch);
       return remove(LEGACY_KEYS_TABLE, record, batch);
     }
-    const name = this.#nameOf(key);
+    const name = this.#recordKey(key);
     const slot = this.#slots.get(name) ?? new Slot(name, null);
-    if (!counts(slot.kept, until)) slot.kept = { until, result };
+    if (!isUnexpired(slot.kept, until)) slot.kept = { until, result };
     slot.users += 1;
     this.#slots.set(name, slot);
     this.#legacy.push({ record, slot });
   }
 
-  /** Starts to look up whether a message was handled before. `deed` is its deduplication key from `deedOf`. */
-  lookUp(deed: string, idempotencyKey: string, now: Millis): Lookup {
+  /** Starts to look up whether a message was handled before. `identityKey` is its deduplication key from `messageIdentityKey`. */
+  lookUp(identityKey: string, idempotencyKey: string, now: Millis): Lookup {
     const mayBeBare = this.#state !== null && now < this.#state.bareUntil && !idempotencyKey.startsWith('["');
-    return new Lookup(deed, this.#use(deed), mayBeBare ? this.#use(idempotencyKey) : null);
+    return new Lookup(identityKey, this.#use(identityKey), mayBeBare ? this.#use(idempotencyKey) : null);
   }
 
   /** Records that the message was handled. Release the lookup once the batch is durable. */
-  take({ deed, slot }: Lookup, ttl: Millis, result: string | null, agent: string | null, now: Millis, batch: Batch): void {
+  take({ deed: identityKey, slot }: Lookup, ttl: Millis, result: string | null, agent: string | null, now: Millis, batch: Batch): void {
     slot.kept = { until: now + Math.max(ttl + SKEW, KEEP_MIN), result };
     slot.isPending = true;
     this.#write(slot.name, slot.kept, batch);
-    if (agent !== null) this.#writeForAgent(agent, slot.name, deed, slot.kept, batch);
+    if (agent !== null) this.#writeForAgent(agent, slot.name, identityKey, slot.kept, batch);
   }
 
   /** Ends a lookup. `wasTaken` means that `take` was called with it, and that its write is now durable. */
@@ -114,33 +114,33 @@ export class Dedupe {
   /** Stores a key that another host handled for an agent that moves here. */
   inherit({ key, until, result }: host.Handled, agent: string, now: Millis, batch: Batch): void {
     if (until <= now) return;
-    const name = this.#nameOf(key);
+    const name = this.#recordKey(key);
     const slot = this.#slots.get(name);
     const known = slot?.kept ?? this.#cache.get(name);
-    const kept = counts(known, until) ? known! : { until, result };
+    const kept = isUnexpired(known, until) ? known! : { until, result };
     if (slot !== undefined) slot.kept = kept;
     this.#cache.set(name, kept);
     this.#write(name, kept, batch);
     this.#writeForAgent(agent, name, key, kept, batch);
   }
 
-  /** Selects one page of the keys that were handled for an agent. `handledIn` decodes it. */
+  /** Selects one page of the keys that were handled for an agent. `parseHandledKeys` decodes it. */
   handledQuery(agent: string, after: string | null): StoreQuery {
-    const prefix = `@${this.#nameOf(agent)}`;
-    const from = after === null ? {} : { after: prefix + this.#nameOf(after) };
-    return { room: host.HOST_ROOM, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
+    const prefix = `@${this.#recordKey(agent)}`;
+    const from = after === null ? {} : { after: prefix + this.#recordKey(after) };
+    return { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
   }
 
   /** Requests the lookups that were started since the last call, in batches. */
   flush(): void {
-    if (this.#unasked.length === 0) return;
+    if (this.#unrequested.length === 0) return;
     // A slot without users belongs to a message that was refused.
-    const unasked = this.#unasked.filter(({ users }) => users > 0);
-    this.#unasked = [];
+    const unasked = this.#unrequested.filter(({ users }) => users > 0);
+    this.#unrequested = [];
     for (let at = 0; at < unasked.length; at += READ_RECORDS_MAX) {
       const slots = unasked.slice(at, at + READ_RECORDS_MAX);
-      this.#options.read({ room: host.HOST_ROOM, table: KEYS_TABLE, keys: slots.map(({ name }) => name) }, (records) => {
-        const found = new Map(records.map(({ key, value }) => [key, keptIn(value)]));
+      this.#options.read({ room: host.HOST_ACTOR, table: KEYS_TABLE, keys: slots.map(({ name }) => name) }, (records) => {
+        const found = new Map(records.map(({ key, value }) => [key, parseStoredKey(value)]));
         for (const slot of slots) if (slot.kept === undefined) slot.kept = found.get(slot.name) ?? null;
       });
     }
@@ -151,7 +151,7 @@ export class Dedupe {
     if (this.#legacy.length > 0) {
       for (const { record, slot } of this.#legacy.splice(-CONVERT_PER_TURN)) {
         remove(LEGACY_KEYS_TABLE, record, batch);
-        if (counts(slot.kept, now)) this.#write(slot.name, slot.kept!, batch);
+        if (isUnexpired(slot.kept, now)) this.#write(slot.name, slot.kept!, batch);
         this.#drop(slot);
       }
       return true;
@@ -163,9 +163,9 @@ export class Dedupe {
   #sweep(after: string): void {
     this.#isSweeping = true;
     this.#options.read(
-      { room: host.HOST_ROOM, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
+      { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix: '', after, limit: SWEEP_PAGE },
       (records, now, batch) => {
-        const expired = records.filter(({ value }) => !counts(keptIn(value), now));
+        const expired = records.filter(({ value }) => !isUnexpired(parseStoredKey(value), now));
         for (const { key } of expired) remove(KEYS_TABLE, key, batch);
         if (records.length < SWEEP_PAGE) {
           this.#isSweeping = false;
@@ -179,13 +179,13 @@ export class Dedupe {
   }
 
   #use(key: string): Slot {
-    const name = this.#nameOf(key);
+    const name = this.#recordKey(key);
     let slot = this.#slots.get(name);
     if (slot === undefined) {
       const isAbsentIfUncached = !this.#hasOlderKeys && !this.#cache.hasEvicted;
       slot = new Slot(name, this.#cache.get(name) ?? (isAbsentIfUncached ? null : undefined));
       this.#slots.set(name, slot);
-      if (slot.kept === undefined) this.#unasked.push(slot);
+      if (slot.kept === undefined) this.#unrequested.push(slot);
     }
     slot.users += 1;
     return slot;
@@ -198,14 +198,14 @@ export class Dedupe {
     if (slot.kept !== null && slot.kept !== undefined) this.#cache.set(slot.name, slot.kept);
   }
 
-  #write(name: string, { until, result }: Kept, batch: Batch): void {
+  #write(name: string, { until, result }: StoredKey, batch: Batch): void {
     this.#stored(until, batch);
     const text = result === null ? `{"until":${until}}` : canonicalJson({ result, until });
-    batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, KEYS_TABLE, name, text);
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, name, text);
   }
 
-  #writeForAgent(agent: string, name: string, key: string, { until, result }: Kept, batch: Batch): void {
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, KEYS_TABLE, `@${this.#nameOf(agent)}${name}`, { key, result, until });
+  #writeForAgent(agent: string, name: string, key: string, { until, result }: StoredKey, batch: Batch): void {
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_TABLE, `@${this.#recordKey(agent)}${name}`, { key, result, until });
   }
 
   /** The state is first written with the first key, which expires at `until`. */
@@ -216,17 +216,17 @@ export class Dedupe {
 
   #save(state: State, batch: Batch): void {
     this.#state = state;
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, KEYS_STATE_TABLE, 'state', { ...state });
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, KEYS_STATE_TABLE, 'state', { ...state });
   }
 
   /** 128 bits of a keyed hash. Record keys are not encrypted, so they must not reveal the sender's key. */
-  #nameOf(key: string): string {
+  #recordKey(key: string): string {
     const { first, second } = this.#secrets();
     const hash = this.#hash;
     hashKey(first, key, hash);
     const [a, b] = [hash[0]!, hash[1]!];
     hashKey(second, key, hash);
-    return digits([a, b, hash[0]!, hash[1]!]);
+    return base32([a, b, hash[0]!, hash[1]!]);
   }
 
   #secrets(): { readonly text: string; readonly first: KeySecret; readonly second: KeySecret } {
@@ -238,12 +238,12 @@ export class Dedupe {
 }
 
 /** Decodes the records that `handledQuery` selected. */
-export function handledIn(records: readonly StoredWrite[]): readonly host.Handled[] {
+export function parseHandledKeys(records: readonly StoredWrite[]): readonly host.Handled[] {
   return records.map(({ value }) => JSON.parse(value) as host.Handled);
 }
 
 /** Base 32, with the digits `0`-`9` and `a`-`v`. */
-function digits(words: readonly number[]): string {
+function base32(words: readonly number[]): string {
   const codes: number[] = [];
   for (const word of words) {
     for (let shift = 0; shift < 32; shift += 5) {
@@ -254,11 +254,11 @@ function digits(words: readonly number[]): string {
   return String.fromCharCode(...codes);
 }
 
-function keptIn(text: string): Kept {
+function parseStoredKey(text: string): StoredKey {
   const { until, result = null } = JSON.parse(text) as { until: Millis; result?: string | null };
   return { until, result };
 }
 
 function remove(table: string, key: string, batch: Batch): void {
-  batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, table, key, null);
+  batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, table, key, null);
 }

@@ -63,7 +63,7 @@ export class Delivery {
           source,
           audience,
           bytes,
-          order: orderOf(send),
+          order: sendOrderingKey(send),
           gated,
         } as const;
         return this.#letters.add(newLetter, approved.refusal, [], now, batch, this.#nextId);
@@ -78,12 +78,12 @@ export class Delivery {
     }
     const text = envelope.data === draft.data ? send.data : canonicalJson(envelope.data);
     if (local) send.local = this.#toActor(envelope, text, batch);
-    else send.pending = this.#dispatch(envelope, room, orderOf(send), gated, [], text, batch);
+    else send.pending = this.#dispatch(envelope, room, sendOrderingKey(send), gated, [], text, batch);
   }
 
-  #revoke(room: string, idempotencyKey: string, { id, source }: Envelope, now: Millis, batch: Batch): void {
-    this.#peers.revoke(room, idempotencyKey, batch);
-    for (const letter of this.#letters.revoked(room, idempotencyKey)) {
+  #revoke(actor: string, idempotencyKey: string, { id, source }: Envelope, now: Millis, batch: Batch): void {
+    this.#peers.revoke(actor, idempotencyKey, batch);
+    for (const letter of this.#letters.revoked(actor, idempotencyKey)) {
       this.#letters.remove(letter, batch);
       batch.audit({ kind: 'decision', body: { letter, done: 'dropped', by: source } }, this.#nextId(), id, now);
     }
@@ -97,7 +97,7 @@ export class Delivery {
   /** The message stays in the table `outbox` until its actor has handled it. */
   #toActor(envelope: Envelope, data: string, batch: Batch): Message {
     const outbox = String((this.#outboxNext += 1)).padStart(16, '0');
-    batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, canonicalMessage(envelope, data));
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, canonicalMessage(envelope, data));
     return new Message(envelope, outbox, null, null);
   }
 
@@ -184,7 +184,7 @@ export class Delivery {
 }
 
 /** Messages with the same value reach a peer in the order in which they were sent. */
-function orderOf({ draft: { contract, data } }: Send): string | null {
+function sendOrderingKey({ draft: { contract, data } }: Send): string | null {
   const field = contract.orderingKey;
   const value = field === null || field === 'id' ? undefined : getField(data, field);
   return value === undefined ? null : `${contract.type}/${canonicalJson(value)}`;

@@ -10,10 +10,10 @@ const PREFIX = 'agent/';
 export function registerDirectory(register: Register): Directory {
   return {
     find(agent, done) {
-      register.read(keyOf(agent), (error, entry) => done(error, placementOf(agent, entry)));
+      register.read(placementKey(agent), (error, entry) => done(error, toPlacement(agent, entry)));
     },
     follow(agent, since, onPlaced) {
-      const wanted = keyOf(agent);
+      const wanted = placementKey(agent);
       const end = register.watch(wanted, ({ key, value, revision }) => {
         if (key !== wanted || value === null || revision <= since) return;
         end();
@@ -22,20 +22,20 @@ export function registerDirectory(register: Register): Directory {
       return end;
     },
     place(agent, epoch, host, done) {
-      register.swap(keyOf(agent), epoch, host, (error, swapped) => {
+      register.swap(placementKey(agent), epoch, host, (error, swapped) => {
         if (swapped === null) return done(error, null);
         if (swapped.ok) return done(null, { ok: true, epoch: swapped.revision });
-        done(null, { ok: false, current: placementOf(agent, swapped.current) });
+        done(null, { ok: false, current: toPlacement(agent, swapped.current) });
       });
     },
   };
 }
 
-function keyOf(agent: string): string {
+function placementKey(agent: string): string {
   assert(agent.startsWith('agent:'), `${agent} is not a valid agent name: expected agent:<realm>/<path>`);
   return PREFIX + agent;
 }
 
-function placementOf(agent: string, entry: Registered | null): Placement | null {
+function toPlacement(agent: string, entry: Registered | null): Placement | null {
   return entry === null ? null : { agent, host: entry.value, epoch: entry.revision };
 }

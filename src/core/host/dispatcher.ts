@@ -9,7 +9,7 @@ import type { Ended } from './outbox.ts';
 import { checkVersion, parseRecord } from './records.ts';
 import { splitTimer } from './timers.ts';
 
-const { HOST_ROOM } = host;
+const { HOST_ACTOR } = host;
 const STARVED_TURNS_MAX = 16;
 
 export class Dispatcher {
@@ -30,7 +30,7 @@ export class Dispatcher {
   }
 
   /** In this order: answered reads, messages that waited for their keys, urgent inputs, timers, the inbox. */
-  next({ cold, intake, urgent, timers }: Incarnation, now: Millis, isHeld: (room: string) => boolean): Input | null {
+  next({ cold, intake, urgent, timers }: Incarnation, now: Millis, isHeld: (actor: string) => boolean): Input | null {
     const { failures } = this.#parts;
     const answered = cold.next();
     if (answered !== null) {
@@ -63,9 +63,9 @@ export class Dispatcher {
         current.feed(input.room, { kind: 'local', requests: input.requests }, null, now, batch);
         return current.intake.acknowledgeAfter(input, batch);
       case 'timer': {
-        const [room, key] = splitTimer(input.key);
-        if (room === HOST_ROOM) return endSend(current, current.peers.due(input.key, now, batch), now, batch);
-        current.feed(room, { kind: 'timer', key }, null, now, batch);
+        const [actor, key] = splitTimer(input.key);
+        if (actor === HOST_ACTOR) return endSend(current, current.peers.due(input.key, now, batch), now, batch);
+        current.feed(actor, { kind: 'timer', key }, null, now, batch);
         return failures.isEmpty ? undefined : failures.succeeded(inputName(input), now);
       }
       case 'host-records':
@@ -86,7 +86,7 @@ export class Dispatcher {
         const hash = keyFactHash(input.fact);
         if (current.keyFacts.has(hash)) return;
         current.keyFacts.add(hash);
-        batch.put(HOST_ROOM, HOST_RECORD_VERSION, 'key', hash, true);
+        batch.put(HOST_ACTOR, HOST_RECORD_VERSION, 'key', hash, true);
         return batch.audit({ kind: 'membership', body: { ...input.fact } }, nextId(), null, now);
       }
       case 'halt':
@@ -108,7 +108,7 @@ export function giveUp(current: Incarnation, input: Input, refusal: Refusal, now
     current.intake.bury(input, refusal, now, batch);
     const { outbox } = input;
     if (outbox === null) return;
-    batch.put(HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, null);
+    batch.put(HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
     current.urgent = current.urgent.filter((other) => other.kind !== 'message' || other.outbox !== outbox);
   } else if (input.kind === 'timer') {
     const [room, key] = splitTimer(input.key);

@@ -3,7 +3,7 @@
  * halt record and the runtime's permit have allowed it, in that order. Each attempt has exactly one outcome.
  */
 import { HALT_MODES, type HaltMode } from '../protocol/halt-levels.ts';
-import { assert, canonicalJson, type Id, type Json, type Millis, PassingMap, sha256Hex } from '../kernel/index.ts';
+import { assert, canonicalJson, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../kernel/index.ts';
 import { host } from '../contracts/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import { type Action, type Activity, type ActivityRequest, approvalText, type Decision, type Outcome } from '../ports/index.ts';
@@ -25,7 +25,7 @@ const UNKNOWN: Outcome = {
 };
 
 const NOT_STARTED: Outcome = { status: 'cancelled', detail: 'it was cancelled before it started' };
-const ONE_TOO_MANY: Outcome = {
+const OVERLOADED: Outcome = {
   status: 'refused',
   refusal: { reason: 'overloaded', detail: `this host has reached its limit of ${ACTIVITIES_MAX} concurrent activities` },
 };
@@ -34,9 +34,9 @@ export class EffectAdapter {
   readonly #options: HostOptions;
   readonly #admission: () => Admission;
   readonly #settled: (flight: InFlight, outcome: Outcome) => void;
-  readonly #inFlight = new PassingMap<string, InFlight>();
+  readonly #inFlight = new HighChurnMap<string, InFlight>();
   /** The attempts that the runtime still runs, by key and fence, including those that no actor waits for any more. */
-  readonly #running = new PassingMap<string, InFlight>();
+  readonly #running = new HighChurnMap<string, InFlight>();
   /** The activities that were in flight before a reload, until the records show which of them continue. */
   readonly #inherited = new Map<string, InFlight>();
 
@@ -114,7 +114,7 @@ export class EffectAdapter {
     if (this.#inFlight.get(at) !== flight) return false;
     this.#inFlight.delete(at);
     batch.finished.push(flight);
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, at, null);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, at, null);
     if (request.kind === 'pure') return true;
     // The journal is not signed, so the ledger records the hash of the outcome.
     const { journal } = this.#options;
@@ -157,7 +157,7 @@ export class EffectAdapter {
 
   #track(at: string, flight: InFlight): void {
     this.#inFlight.set(at, flight);
-    if (this.#inFlight.size > ACTIVITIES_MAX) flight.prevented = ONE_TOO_MANY;
+    if (this.#inFlight.size > ACTIVITIES_MAX) flight.prevented = OVERLOADED;
   }
 
   /** An activity at a trading venue that has no outcome may have left an unknown position there. */
@@ -300,7 +300,7 @@ function attemptKey(at: string, fence: number): string {
 }
 
 function put(batch: Batch, at: string, text: string): void {
-  batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, at, text);
+  batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, at, text);
 }
 
 /** The ledger body of an intent or an outcome as canonical JSON, written out because every activity has two. */

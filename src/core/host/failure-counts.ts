@@ -7,7 +7,7 @@ import type { Millis } from '../kernel/index.ts';
 export const FAILURES_MAX = 2; // an input that throws this often goes to the dead letters
 const NAMES_MAX = 8192; // twice the number of dead letters; an evicted input gets its attempts again
 const ERROR_CHARS_MAX = 500; // the dead letter keeps the full error
-const FORGIVEN_AFTER: Millis = 60_000; // a timer that fails every other time must not keep its host reloading
+const FAILURE_EXPIRY_MS: Millis = 60_000; // a timer that fails every other time must not keep its host reloading
 
 export class FailureCounts {
   /** The oldest first. */
@@ -42,7 +42,7 @@ export class FailureCounts {
 
   succeeded(name: string, now: Millis): void {
     const known = this.#counts.get(name);
-    if (known !== undefined && now - known.at >= FORGIVEN_AFTER) this.#counts.delete(name);
+    if (known !== undefined && now - known.at >= FAILURE_EXPIRY_MS) this.#counts.delete(name);
   }
 
   #set(name: string, count: number, at: Millis, error: string): void {

@@ -34,12 +34,12 @@ export class FloodGuard {
   /** Counts a message. Returns false if it has to be rejected. */
   admit(priority: Priority, now: Millis): boolean {
     const window = Math.floor(now / WINDOW_MS);
-    if (window !== this.#window) this.#turn(window);
+    if (window !== this.#window) this.#advanceWindow(window);
     this.#count += 1;
     return this.#count <= this.#bound * SHARE[priority];
   }
 
-  #turn(window: number): void {
+  #advanceWindow(window: number): void {
     const quiet = Math.min(LEARNING, window - this.#window - 1);
     // Rejected messages do not count, so that a flood does not become the usual rate.
     this.#usual += (Math.min(this.#count, this.#bound) - this.#usual) / LEARNING;

@@ -53,7 +53,7 @@ export class HaltRecords {
       assert(this.#count <= HALTS_MAX, `the halt record has more than ${HALTS_MAX} halts`);
       scope.halts.set(record.epoch, record);
     }
-    scope.worst = worstOf(scope);
+    scope.worst = mostSevereHalt(scope);
     return true;
   }
 
@@ -96,7 +96,7 @@ function severity({ state }: HaltRecord): number {
   return state === 'RUNNING' ? 0 : HALT_MODES[state].severity;
 }
 
-function worstOf({ halts, ended }: Scope): HaltRecord | null {
+function mostSevereHalt({ halts, ended }: Scope): HaltRecord | null {
   let worst: HaltRecord | null = null;
   for (const halt of halts.values()) {
     if (ended.has(halt.epoch) && (halt.state === 'RUNNING' || HALT_MODES[halt.state].liftedBy !== null)) continue;

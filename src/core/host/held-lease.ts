@@ -35,19 +35,19 @@ export class HeldLease {
   readonly #unwatch: () => void;
   #revision = 0;
   #busy = false;
-  #dead = false;
+  #isAbandoned = false;
   #held = false;
   /** Set once `release` was called. */
-  #released: (() => void) | null = null;
-  #wake = nothing;
-  #end = nothing;
+  #onReleased: (() => void) | null = null;
+  #cancelStepTimer = noop;
+  #cancelExpiryTimer = noop;
 
   constructor(options: HeldLeaseOptions) {
     const { register, key, who, ttlMs, graceMs } = options;
     this.#options = options;
     this.#contender = new LeaseContender(who, ttlMs, graceMs);
     this.#unwatch = register.watch(key, (change) => {
-      if (this.#dead || change.key !== key || change.value === null || change.revision <= this.#revision || this.#busy) return;
+      if (this.#isAbandoned || change.key !== key || change.value === null || change.revision <= this.#revision || this.#busy) return;
       this.#learn({ ...change, value: change.value });
       if (!this.#held) this.#step();
     });
@@ -60,37 +60,37 @@ export class HeldLease {
   }
 
   /** Releases the lease, or stops competing for it. After `done`, others get it at once or when its term has ended. */
-  release(done: () => void = nothing): void {
-    if (this.#released !== null) return done();
-    this.#released = done;
+  release(done: () => void = noop): void {
+    if (this.#onReleased !== null) return done();
+    this.#onReleased = done;
     this.#held = false;
-    this.#wake();
-    this.#end();
-    if (!this.#busy) this.#giveBack();
+    this.#cancelStepTimer();
+    this.#cancelExpiryTimer();
+    if (!this.#busy) this.#writeRelease();
   }
 
   /** Stops without releasing, as a crashed process does. */
   abandon(): void {
-    this.#dead = true;
-    this.#wake();
-    this.#end();
+    this.#isAbandoned = true;
+    this.#cancelStepTimer();
+    this.#cancelExpiryTimer();
     this.#unwatch();
   }
 
-  #giveBack(): void {
+  #writeRelease(): void {
     this.#busy = true;
     this.#unwatch();
     const { register, key, now } = this.#options;
     const record = this.#contender.release(now());
-    if (record === null) this.#released!();
-    else register.swap(key, this.#revision, JSON.stringify(record), () => this.#released!());
+    if (record === null) this.#onReleased!();
+    else register.swap(key, this.#revision, JSON.stringify(record), () => this.#onReleased!());
   }
 
   #read(): void {
     const { register, key } = this.#options;
     this.#busy = true;
     register.read(key, (error, entry) => {
-      if (!this.#free()) return;
+      if (!this.#finishRequest()) return;
       if (error !== null) return this.#later(RETRY_MS);
       if (entry !== null) this.#learn(entry);
       this.#step();
@@ -98,28 +98,28 @@ export class HeldLease {
   }
 
   /** Call when the store has answered. Returns false if the answer is no longer wanted. */
-  #free(): boolean {
-    if (this.#dead) return false;
+  #finishRequest(): boolean {
+    if (this.#isAbandoned) return false;
     this.#busy = false;
-    if (this.#released === null) return true;
-    this.#giveBack();
+    if (this.#onReleased === null) return true;
+    this.#writeRelease();
     return false;
   }
 
   #step(): void {
     const { register, key, now } = this.#options;
-    this.#wake();
+    this.#cancelStepTimer();
     const asked = now();
     const next = this.#contender.next(asked);
     if (next.do === 'wait') return this.#later(next.ms);
     this.#busy = true;
     register.swap(key, this.#revision, JSON.stringify(next.record), (error, swapped) => {
-      if (!this.#dead && error === null && swapped!.ok) {
+      if (!this.#isAbandoned && error === null && swapped!.ok) {
         this.#revision = swapped!.revision;
         this.#contender.wrote(next.record, now());
         this.#heldSince(asked, next.record.token);
       }
-      if (!this.#free()) return;
+      if (!this.#finishRequest()) return;
       if (error !== null) return this.#later(RETRY_MS);
       if (!swapped!.ok && swapped!.current !== null) this.#learn(swapped!.current);
       this.#step();
@@ -128,9 +128,9 @@ export class HeldLease {
 
   #heldSince(asked: number, token: number): void {
     const { ttlMs, now, after, onHeld, onLost } = this.#options;
-    if (this.#released !== null || this.token === null) return; // released, or the write took longer than the lease's term
-    this.#end();
-    this.#end = after(Math.max(1, asked + ttlMs - now()), () => {
+    if (this.#onReleased !== null || this.token === null) return; // released, or the write took longer than the lease's term
+    this.#cancelExpiryTimer();
+    this.#cancelExpiryTimer = after(Math.max(1, asked + ttlMs - now()), () => {
       this.#held = false;
       onLost();
     });
@@ -149,8 +149,8 @@ export class HeldLease {
    * succeeded.
    */
   #later(ms: Millis): void {
-    this.#wake = this.#options.after(Math.max(1, ms), () => (this.#held ? this.#step() : this.#read()));
+    this.#cancelStepTimer = this.#options.after(Math.max(1, ms), () => (this.#held ? this.#step() : this.#read()));
   }
 }
 
-function nothing(): void {}
+function noop(): void {}

@@ -49,7 +49,7 @@ export class HostActor {
 
   constructor(parts: HostActorParts) {
     this.#parts = parts;
-    for (const contract of CONTRACTS) parts.admission.register(contract, host.HOST_ROOM);
+    for (const contract of CONTRACTS) parts.admission.register(contract, host.HOST_ACTOR);
   }
 
   handle(envelope: Envelope, now: Millis, batch: Batch): Refusal | null {
@@ -84,16 +84,16 @@ export class HostActor {
     // The host's own command names the operator in the subject. A peer cannot name another sender.
     const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;
     const body = { letter: key, done: drops ? 'dropped' : 'retried', by, ...(from === undefined ? {} : { from }) };
-    batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.messageIn(letter) ?? envelope.id, now);
+    batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
     if (!drops) return this.retry(letter, from, now, batch);
     letters.remove(key, batch);
-    if (letter.kind === 'timer') this.#parts.readmit(timerIn(letter), now); // otherwise a later timer with this key would be dropped silently
+    if (letter.kind === 'timer') this.#parts.readmit(letterTimerKey(letter), now); // otherwise a later timer with this key would be dropped silently
     return null;
   }
 
   /** An operator may halt any scope, and an agent only its own. */
   #halt({ source, data }: Envelope): Refusal | null {
-    const { scope, level, reason } = data as system.HaltAsked;
+    const { scope, level, reason } = data as system.HaltRequest;
     const halted = scope.kind === 'global' || scope.kind === 'realm' ? 'global' : `${scope.kind}/${scope.target}`;
     const own = `agent/${source.slice(source.indexOf('/') + 1)}`;
     if (!isPerson(source) && halted !== own && !halted.startsWith(`${own}/`))
@@ -111,7 +111,7 @@ export class HostActor {
 
   #place(agent: string, since: number | null, { id, source }: Envelope, now: Millis, batch: Batch): void {
     this.#parts.admission.agents.set(agent, since);
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, 'agent', agent, since);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'agent', agent, since);
     const done = since === null ? 'released' : 'adopted';
     batch.audit({ kind: 'decision', body: { agent, done, by: source } }, this.#parts.nextId(), id, now);
   }
@@ -122,7 +122,7 @@ export class HostActor {
     const tampering = witnessed === undefined ? null : letters.findTampering(letter, witnessed);
     if (tampering !== null) {
       // The letter is not written again, because the ledger would then attest its modified content.
-      batch.audit({ kind: 'input.refused', body: { letter: letter.key, ...tampering } }, nextId(), host.messageIn(letter), now);
+      batch.audit({ kind: 'input.refused', body: { letter: letter.key, ...tampering } }, nextId(), host.letterMessageId(letter), now);
       return tampering;
     }
     const refusal = this.#redeliver(letter, from, now, batch);
@@ -131,15 +131,15 @@ export class HostActor {
   }
 
   /** Removes a dead letter whose message an actor has resumed by itself. */
-  settleLetter(key: string, room: string, now: Millis, batch: Batch): void {
+  settleLetter(key: string, actor: string, now: Millis, batch: Batch): void {
     const { letters, nextId } = this.#parts;
     const letter = letters.get(key);
     if (letter === null) return;
     letters.remove(key, batch);
     batch.audit(
-      { kind: 'decision', body: { letter: key, done: 'retried', by: `the actor ${room}` } },
+      { kind: 'decision', body: { letter: key, done: 'retried', by: `the actor ${actor}` } },
       nextId(),
-      host.messageIn(letter),
+      host.letterMessageId(letter),
       now,
     );
   }
@@ -179,8 +179,8 @@ export class HostActor {
     switch (letter.kind) {
       case 'timer':
         letters.remove(letter.key, batch);
-        this.#parts.readmit(timerIn(letter), now);
-        this.#parts.fire(timerIn(letter), now);
+        this.#parts.readmit(letterTimerKey(letter), now);
+        this.#parts.fire(letterTimerKey(letter), now);
         return null;
       case 'out':
         return delivery.redeliver(letter, now, batch, (message) => this.#parts.enqueue(message));
@@ -198,6 +198,6 @@ export class HostActor {
   }
 }
 
-function timerIn({ key }: host.DeadLetter): string {
+function letterTimerKey({ key }: host.DeadLetter): string {
   return key.slice('timer/'.length);
 }

@@ -10,8 +10,8 @@ import {
   type Effects,
   type Outcome,
   type RecordWrite,
-  type Room,
-  type RoomInput,
+  type Actor,
+  type ActorInput,
   type StoredRecord,
   StoreError,
   type StoredWrite,
@@ -21,10 +21,10 @@ import { Host } from './host.ts';
 
 const Order = defineContract('test.intent.order.v1', Type.Object({ what: Type.String() }));
 
-type React = (input: RoomInput, out: Effects, count: number, context: Context) => unknown;
+type React = (input: ActorInput, out: Effects, count: number, context: Context) => unknown;
 
 /** A room that writes down what it hears, in a record and in a list that survives reloads. */
-class Diary implements Room {
+class Diary implements Actor {
   readonly name = 'diary';
   readonly recordVersion = 1;
   readonly contracts = [Order];
@@ -41,7 +41,7 @@ class Diary implements Room {
     for (const record of records) if (record.table === 'count') this.count = record.value as number;
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: Effects): void {
     this.#heard.push(
       input.kind === 'activity'
         ? `${input.key} ${input.outcome.status}`

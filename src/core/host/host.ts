@@ -6,9 +6,9 @@
  *   deliver ──▶ admission ──▶ inbox ──▶ dedupe · halt · gate ──▶ actor ──▶ batch ──▶ store.commit ──▶ sends · acks · activities
  *   submit ─────────────────▶ inbox ───────────────────────────▶ actor       └─ it fails, or an actor throws: reload from records
  */
-import { assert, InvalidOptionError, messageOf, type Millis } from '../kernel/index.ts';
+import { assert, InvalidOptionError, errorMessage, type Millis } from '../kernel/index.ts';
 import { queryProblem } from '../ports/cold-records.ts';
-import type { AuditEntry, Commit, HaltRecord, RecordQuery, Room, StoredRecord, StoredWrite, StoreQuery } from '../ports/index.ts';
+import type { AuditEntry, Commit, HaltRecord, RecordQuery, Actor, StoredRecord, StoredWrite, StoreQuery } from '../ports/index.ts';
 import { NewerStoreError, StoreError } from '../ports/store.ts';
 import type { Envelope, KeyFact, Refusal } from '../protocol/index.ts';
 import { Batch } from './batch.ts';
@@ -19,7 +19,7 @@ import { EffectAdapter } from './effects.ts';
 import { FailureCounts, FAILURES_MAX } from './failure-counts.ts';
 import { HaltReader } from './halt-reader.ts';
 import { type HostParts, Incarnation } from './incarnation.ts';
-import { causeOf, type Input, inputName, keyFactHash, messageName, subjectOf, submissionName } from './inputs.ts';
+import { inputCausation, type Input, inputName, keyFactHash, messageName, toRefusedInput, submissionName } from './inputs.ts';
 import { refused } from './intake.ts';
 import type { Submission } from './message.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
@@ -264,8 +264,8 @@ export class Host {
     const by = this.#clockSteps.measure(now, clock.monotonic());
     if (by !== 0) current.urgent.push({ kind: 'clock', by });
     const isMaintaining = current.dedupe.maintain(now, batch);
-    const congested = peers.outbox.roomsOf((audience) => peers.pressured(audience));
-    const isHeld = (room: string): boolean => congested.has(room) || peers.outbox.holds(room);
+    const congested = peers.outbox.actorsSendingTo((audience) => peers.pressured(audience));
+    const isHeld = (actor: string): boolean => congested.has(actor) || peers.outbox.holds(actor);
     const until = clock.monotonic() + TURN_MS;
     const inputsMax = isIsolating || now < this.#onePerTurnUntil ? 1 : INPUTS_PER_TURN;
     this.#dispatcher.beginTurn(current);
@@ -368,8 +368,8 @@ export class Host {
     }, current.coldTables);
   }
 
-  #begin(rooms: readonly Room[]): Incarnation {
-    return (this.#latest = new Incarnation(this.#parts, rooms, {
+  #begin(actors: readonly Actor[]): Incarnation {
+    return (this.#latest = new Incarnation(this.#parts, actors, {
       onTimerChanged: () => this.#phase === 'open' && this.#armWake(),
       onRead: (error) => this.#phase === 'open' && (error === null ? this.#scheduleTurn() : this.#storeFailed(error)),
       onCommitted: (error, commit) => this.#committed(error, commit),
@@ -421,7 +421,7 @@ export class Host {
         strikes: count,
       };
       try {
-        batch.audit({ kind: 'input.refused', body }, current.nextId(), causeOf(input), now);
+        batch.audit({ kind: 'input.refused', body }, current.nextId(), inputCausation(input), now);
         if (count === FAILURES_MAX) giveUp(current, input, { reason: 'corrupt', detail: error.message }, now, batch);
         this.#commits.whenDurable(current.issue(batch));
       } catch (failure) {
@@ -433,7 +433,7 @@ export class Host {
   #storeFailed(error: StoreError): void {
     if (this.#phase === 'closed') return this.#finishClosing();
     const { waitMs, cause } = this.#storeFailures.add(error, this.#options.clock.now());
-    const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : subjectOf(cause));
+    const report = (): void => this.#options.onStoreFailed?.(error, cause === null ? null : toRefusedInput(cause));
     this.#options.telemetry.measure('skein_host_failed_commits_total', 1);
     // After a refusal the store opens at once, so running work continues. A refused outcome is not offered again.
     if (error.isRefusal) this.#effects.suspend(cause === null ? this.#commits.pendingOutcomes : []);
@@ -477,5 +477,5 @@ export class Host {
 }
 
 function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(messageOf(thrown));
+  return thrown instanceof Error ? thrown : new Error(errorMessage(thrown));
 }

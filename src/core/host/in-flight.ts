@@ -21,6 +21,6 @@ export interface InFlight {
   successor: InFlight | null;
 }
 
-export function flightKey(room: string, key: string): string {
-  return `${room}/${key}`;
+export function flightKey(actor: string, key: string): string {
+  return `${actor}/${key}`;
 }

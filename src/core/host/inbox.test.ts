@@ -17,7 +17,7 @@ it('keeps the bulk of a held room, hands out its control lane, and forgets nothi
   inbox.push('a', 'bulk', 3);
   inbox.push('a', 'control', 0);
   inbox.push('b', 'other', 3);
-  const held = (room: string): boolean => room === 'a';
+  const held = (actor: string): boolean => actor === 'a';
   expect([inbox.shift(held), inbox.shift(held), inbox.shift(held)]).toEqual(['control', 'other', undefined]);
   expect([inbox.size, inbox.shift(nobody)]).toEqual([1, 'bulk']);
 });

@@ -9,7 +9,7 @@ export const INBOX_MAX = 4096; // 1,024 messages each from four peers
 export const INBOX_RESERVE = 1024; // reserved for lane 0
 
 export class Inbox<T> {
-  readonly #rooms: { readonly name: string; readonly lanes: Lanes<T> }[] = [];
+  readonly #actors: { readonly name: string; readonly lanes: Lanes<T> }[] = [];
   /** By lane, over all actors. */
   readonly #waiting: [number, number, number, number] = [0, 0, 0, 0];
   #size = 0;
@@ -20,22 +20,22 @@ export class Inbox<T> {
     return this.#size;
   }
 
-  push(room: string, item: T, priority: Priority): boolean {
+  push(actor: string, item: T, priority: Priority): boolean {
     if (this.#size >= (priority === 0 ? INBOX_MAX : INBOX_MAX - INBOX_RESERVE)) return false;
-    if (!this.#lanesOf(room).push(item, priority)) return false;
+    if (!this.#lanesFor(actor).push(item, priority)) return false;
     this.#size += 1;
     this.#waiting[priority] += 1;
     return true;
   }
 
   /** The oldest item in the most urgent lane of an actor that is not held. */
-  shift(held: (room: string) => boolean): T | undefined {
+  shift(held: (actor: string) => boolean): T | undefined {
     if (this.#size === 0) return undefined;
     for (let lane = 0 as Priority; lane <= 3; lane = (lane + 1) as Priority) {
       if (this.#waiting[lane] === 0) continue;
-      for (let i = 0; i < this.#rooms.length; i++) {
-        const at = (this.#next + i) % this.#rooms.length;
-        const { name, lanes } = this.#rooms[at]!;
+      for (let i = 0; i < this.#actors.length; i++) {
+        const at = (this.#next + i) % this.#actors.length;
+        const { name, lanes } = this.#actors[at]!;
         if (lanes.size === 0 || (lane > 0 && held(name))) continue;
         const item = lanes.shiftFrom(lane);
         if (item === undefined) continue;
@@ -48,10 +48,10 @@ export class Inbox<T> {
     return undefined;
   }
 
-  #lanesOf(room: string): Lanes<T> {
-    for (let i = 0; i < this.#rooms.length; i++) if (this.#rooms[i]!.name === room) return this.#rooms[i]!.lanes;
+  #lanesFor(actor: string): Lanes<T> {
+    for (let i = 0; i < this.#actors.length; i++) if (this.#actors[i]!.name === actor) return this.#actors[i]!.lanes;
     const lanes = new Lanes<T>(INBOX_MAX, INBOX_RESERVE);
-    this.#rooms.push({ name: room, lanes });
+    this.#actors.push({ name: actor, lanes });
     return lanes;
   }
 }

@@ -14,7 +14,7 @@
  */
 import { host as own } from '../contracts/index.ts';
 import { assert, type Id, type IdSource, idSource, type Json, type Millis, type Random, seededRandom } from '../kernel/index.ts';
-import type { ColdRoomInput, Commit, LocalInput, Room, StoredWrite, StoreError, TableName } from '../ports/index.ts';
+import type { ColdActorInput, Commit, LocalInput, Actor, StoredWrite, StoreError, TableName } from '../ports/index.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import { ActorSlot } from './actor-slot.ts';
 import { Admission } from './admission.ts';
@@ -35,10 +35,10 @@ import type { HostOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
 import { Peers } from './peers.ts';
 import { checkVersion, parseRecord, parseRecords } from './records.ts';
-import { roomRandom } from './replay.ts';
+import { actorRandom } from './replay.ts';
 import { Timers } from './timers.ts';
 
-const HOST = own.HOST_ROOM;
+const HOST = own.HOST_ACTOR;
 
 /** The parts of a host that survive a reload. */
 export interface HostParts {
@@ -79,20 +79,20 @@ export class Incarnation {
   hasEnded = false;
   readonly #parts: HostParts;
   readonly #events: IncarnationEvents;
-  readonly #rooms: readonly Room[];
+  readonly #actors: readonly Actor[];
   readonly #delivery: Delivery;
   #ids: IdSource | null = null;
   #jitter: Random | null = null;
 
   readonly nextId = (): Id => this.#ids!.next();
 
-  constructor(parts: HostParts, rooms: readonly Room[], events: IncarnationEvents) {
+  constructor(parts: HostParts, actors: readonly Actor[], events: IncarnationEvents) {
     const { options, failures, halts } = parts;
     const { letters, nextId } = this;
     this.#parts = parts;
     this.#events = events;
-    this.#rooms = rooms;
-    const ofActors = rooms.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
+    this.#actors = actors;
+    const ofActors = actors.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
     this.coldTables = [[HOST, KEYS_TABLE], ...ofActors];
     this.cold = new ColdReads(options.store, this.coldTables, (error) => this.hasEnded || events.onRead(error));
     const admission = (this.admission = new Admission(options, halts.records, () => halts.reread()));
@@ -123,7 +123,7 @@ export class Incarnation {
       ...shared,
       hostActor: this.hostActor,
       findFailure: (envelope) => (failures.isEmpty ? null : failures.whyExhausted(messageName(envelope))),
-      feed: (room, envelope, now, batch) => this.feed(room, { kind: 'message', envelope }, envelope.id, now, batch),
+      feed: (actor, envelope, now, batch) => this.feed(actor, { kind: 'message', envelope }, envelope.id, now, batch),
     });
   }
 
@@ -134,18 +134,18 @@ export class Incarnation {
     this.#jitter = seededRandom(`${seed}/${host}/${HOST}/${incarnation}`);
     const batch = new Batch(this.cold);
     batch.audit({ kind: 'host.started', body: { host, incarnation, records: records.length } }, this.nextId(), null, now);
-    for (const room of this.#rooms) {
-      assert(!this.actors.has(room.name) && room.name !== HOST, `two actors are named ${room.name}: give each a unique name`);
-      const random = roomRandom(seed, host, room.name, incarnation);
-      const slot = new ActorSlot(room, { random, host, incarnation }, this.nextId, journal !== undefined);
-      this.actors.set(room.name, slot);
-      if (room.startsWork === true) this.admission.startingWork.add(room.name);
-      for (const contract of room.contracts) this.admission.register(contract, room.name);
-      const stored = records.filter((record) => record.room === room.name && !this.cold.isCold(room.name, record.table));
-      for (const record of stored) checkVersion(record, room.recordVersion);
+    for (const actor of this.#actors) {
+      assert(!this.actors.has(actor.name) && actor.name !== HOST, `two actors are named ${actor.name}: give each a unique name`);
+      const random = actorRandom(seed, host, actor.name, incarnation);
+      const slot = new ActorSlot(actor, { random, host, incarnation }, this.nextId, journal !== undefined);
+      this.actors.set(actor.name, slot);
+      if (actor.startsWork === true) this.admission.startingWork.add(actor.name);
+      for (const contract of actor.contracts) this.admission.register(contract, actor.name);
+      const stored = records.filter((record) => record.room === actor.name && !this.cold.isCold(actor.name, record.table));
+      for (const record of stored) checkVersion(record, actor.recordVersion);
       slot.load(parseRecords(stored), now, batch);
       this.#requestReads(batch);
-      journal?.record({ room: room.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
+      journal?.record({ room: actor.name, input: { kind: 'load' }, at: now, causation: null, ids: [] }, 'full');
     }
     for (const record of records) if (record.room === HOST) checkVersion(record, HOST_RECORD_VERSION);
     return batch;
@@ -163,7 +163,7 @@ export class Incarnation {
   }
 
   /** Passes one input to an actor, collects its effects in the batch, and journals it. Throws if the actor does. */
-  feed(room: string, input: ColdRoomInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): void {
+  feed(room: string, input: ColdActorInput | LocalInput, causation: Id | null, now: Millis, batch: Batch): void {
     const { options, effects, commits } = this.#parts;
     const slot = this.actors.get(room);
     if (slot === undefined) assert(false, `host ${options.host} has no actor named ${room}`);

@@ -4,7 +4,7 @@ export type { Acknowledge, Delivered, HostOptions, RefusedInput } from './option
 export type { Submission } from './message.ts';
 export { FLOOD, type FloodRules } from './flood.ts';
 export { HaltRecords } from './halt-records.ts';
-export { placesAt, ResumeStage, type StageAnswer, type StageOptions } from './resume-stages.ts';
+export { stageConcurrency, ResumeStage, type StageAnswer, type StageOptions } from './resume-stages.ts';
 export { type GateRule, ruleGate } from './rule-gate.ts';
 export { RECORD_BYTES_MAX } from './batch.ts';
 export { registerDirectory } from './directory.ts';

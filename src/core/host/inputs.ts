@@ -53,14 +53,14 @@ export function inputName(input: Input): string {
 }
 
 /** The id of the message that the input is or stems from, or null. */
-export function causeOf(input: Input): Id | null {
+export function inputCausation(input: Input): Id | null {
   if (input.kind === 'message') return input.envelope.id;
   if (input.kind === 'records') return input.read.causation;
   return input.kind === 'outcome' ? input.flight.request.causation : null;
 }
 
 /** The message or the activity that an input is about; null for other inputs. */
-export function subjectOf(input: Input): RefusedInput | null {
+export function toRefusedInput(input: Input): RefusedInput | null {
   if (input.kind === 'message') return { envelope: input.envelope };
   if (input.kind === 'local') {
     const key = input.requests[0]?.key;

@@ -3,9 +3,9 @@
  * is deduplicated and checked against its ttl, halts and the gate. Its sender is acknowledged once the batch is durable.
  */
 import { host } from '../contracts/index.ts';
-import { assert, type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
-import type { Diagnosis, Tried } from '../ports/index.ts';
-import { deedOf, type Envelope, type Refusal } from '../protocol/index.ts';
+import { assert, type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
+import type { Diagnosis, FailedAttempt } from '../ports/index.ts';
+import { messageIdentityKey, type Envelope, type Refusal } from '../protocol/index.ts';
 import { type Admission, decisionText, isPerson, outOfTime } from './admission.ts';
 import { type Batch, type Buried, HOST_RECORD_VERSION, type AfterCommit } from './batch.ts';
 import type { DeadLetters } from './dead-letters.ts';
@@ -28,7 +28,7 @@ export interface IntakeParts {
   readonly dedupe: Dedupe;
   /** The last error of a message that has made its actor throw too often, or null. */
   findFailure(envelope: Envelope): string | null;
-  feed(room: string, envelope: Envelope, now: Millis, batch: Batch): void;
+  feed(actor: string, envelope: Envelope, now: Millis, batch: Batch): void;
   readonly nextId: () => Id;
 }
 
@@ -40,7 +40,7 @@ export class Intake {
   readonly #parts: IntakeParts;
   readonly #flood: FloodGuard | null;
   /** By input, because a sender may pass the same callback for all of them. */
-  readonly #unacknowledged = new PassingMap<Message | Submitted, Acknowledge>();
+  readonly #unacknowledged = new HighChurnMap<Message | Submitted, Acknowledge>();
 
   constructor(options: HostOptions, parts: IntakeParts) {
     this.#options = options;
@@ -104,7 +104,7 @@ export class Intake {
   }
 
   /** The next message of the inbox, unless messages are parked. */
-  next(held: (room: string) => boolean): Message | Submitted | null {
+  next(held: (actor: string) => boolean): Message | Submitted | null {
     return this.#parked.length === 0 ? (this.inbox.shift(held) ?? null) : null;
   }
 
@@ -127,7 +127,7 @@ export class Intake {
     // A local message without an explicit key cannot be duplicated: its outbox record is deleted in the transaction that handles
     // it.
     if (isLocal && contract.idempotency === 'id' && envelope.idempotencyKey === envelope.id) return null;
-    return this.#parts.dedupe.lookUp(deedOf(contract, envelope), envelope.idempotencyKey, now);
+    return this.#parts.dedupe.lookUp(messageIdentityKey(contract, envelope), envelope.idempotencyKey, now);
   }
 
   handle(input: Message, now: Millis, batch: Batch): void {
@@ -137,7 +137,7 @@ export class Intake {
     const target = admission.target(envelope.type);
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
-    if (outbox !== null) batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, 'outbox', outbox, null);
+    if (outbox !== null) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, 'outbox', outbox, null);
     // Its actor has resumed the message, or an operator has dropped it, while this retry was queued.
     if (letter !== null && outbox === null && letters.get(letter) === null) return this.#settle(input, null, null, false, batch);
     const earlier = lookup?.earlier(now) ?? null;
@@ -153,7 +153,7 @@ export class Intake {
     if (contract.kind === 'intent' && isPerson(envelope.source)) {
       this.#options.observe?.({ kind: 'command', by: envelope.source, name: envelope.type, from: null, home: null });
       // A freeze refuses new work from operators. Messages of agents and control messages pass.
-      const frozen = envelope.priority === 0 || room === host.HOST_ROOM ? null : admission.frozen();
+      const frozen = envelope.priority === 0 || room === host.HOST_ACTOR ? null : admission.frozen();
       if (frozen !== null) return this.#refuse(input, frozen, now, batch);
     }
     let passed = envelope;
@@ -170,7 +170,7 @@ export class Intake {
       passed = gated.envelope;
     }
     batch.answer = null;
-    if (room === host.HOST_ROOM) {
+    if (room === host.HOST_ACTOR) {
       const refusal = hostActor.handle(passed, now, batch);
       if (refusal !== null) return this.#refuse(input, refusal, now, batch);
     } else this.#parts.feed(room, passed, now, batch);
@@ -205,7 +205,7 @@ export class Intake {
     { id, type, source, audience }: Envelope,
     bytes: string,
     refusal: Refusal,
-    tries: readonly Tried[],
+    tries: readonly FailedAttempt[],
     now: Millis,
     batch: Batch,
     diagnosis?: Diagnosis,
@@ -229,7 +229,7 @@ export class Intake {
     letters.add(newLetter, refusal, tries, now, batch, nextId);
   }
 
-  #enqueue(envelope: Envelope, room: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
+  #enqueue(envelope: Envelope, actor: string, acknowledge: Acknowledge | null, received: Envelope, now: Millis): Delivered {
     const { id, priority } = envelope;
     const { dedupe } = this.#parts;
     const failure = this.#parts.findFailure(envelope);
@@ -242,7 +242,7 @@ export class Intake {
       return { ok: false, refusal: { reason: 'duplicate', detail }, result: earlier.result };
     }
     const message = new Message(envelope, null, acknowledge, null, received, lookup);
-    if (!this.inbox.push(room, message, priority)) {
+    if (!this.inbox.push(actor, message, priority)) {
       if (lookup !== null) dedupe.release(lookup, false);
       return this.#inboxFull();
     }

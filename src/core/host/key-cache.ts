@@ -5,7 +5,7 @@ const KEYS_MAX = 16_384; // about 3 MB
 const CHARS_PER_KEY = 128; // a cached result counts as one more key for this many characters
 
 /** The stored record of an idempotency key: when it expires, and the result of its message. */
-export interface Kept {
+export interface StoredKey {
   readonly until: Millis;
   /** The result as canonical JSON. */
   readonly result: string | null;
@@ -13,8 +13,8 @@ export interface Kept {
 
 export class KeyCache {
   readonly #generationMax: number;
-  #young = new Map<string, Kept>();
-  #old = new Map<string, Kept>();
+  #young = new Map<string, StoredKey>();
+  #old = new Map<string, StoredKey>();
   #weight = 0;
   #hasEvicted = false;
 
@@ -27,11 +27,11 @@ export class KeyCache {
     return this.#hasEvicted;
   }
 
-  get(name: string): Kept | undefined {
+  get(name: string): StoredKey | undefined {
     return this.#young.get(name) ?? this.#old.get(name);
   }
 
-  set(name: string, kept: Kept): void {
+  set(name: string, kept: StoredKey): void {
     if (this.#weight >= this.#generationMax) {
       this.#hasEvicted ||= this.#old.size > 0;
       this.#old = this.#young;

@@ -1,17 +1,17 @@
 /** The in-memory state of an idempotency key while messages with that key are being processed. `dedupe.ts` manages it. */
 import type { Json, Millis } from '../kernel/index.ts';
-import type { Kept } from './key-cache.ts';
+import type { StoredKey } from './key-cache.ts';
 
 /** The state of one key. All messages with that key share it, so each sees whether an earlier one was handled. */
 export class Slot {
   readonly name: string;
   /** The key's stored record, null if it has none, or undefined while it is being looked up. */
-  kept: Kept | null | undefined;
+  kept: StoredKey | null | undefined;
   /** True if the message was handled but that is not durable yet, so the sender must keep its copy. */
   isPending = false;
   users = 0;
 
-  constructor(name: string, kept: Kept | null | undefined) {
+  constructor(name: string, kept: StoredKey | null | undefined) {
     this.name = name;
     this.kept = kept;
   }
@@ -38,13 +38,13 @@ export class Lookup {
 
   /** The result of the earlier message with this key, or null if none is known. */
   earlier(now: Millis): { readonly result: Json; readonly isDurable: boolean } | null {
-    const slot = this.bare === null || counts(this.slot.kept, now) ? this.slot : this.bare;
-    if (!counts(slot.kept, now)) return null;
+    const slot = this.bare === null || isUnexpired(this.slot.kept, now) ? this.slot : this.bare;
+    if (!isUnexpired(slot.kept, now)) return null;
     const { result } = slot.kept!;
     return { result: result === null ? null : (JSON.parse(result) as Json), isDurable: !slot.isPending };
   }
 }
 
-export function counts(kept: Kept | null | undefined, now: Millis): boolean {
+export function isUnexpired(kept: StoredKey | null | undefined, now: Millis): boolean {
   return kept !== null && kept !== undefined && kept.until > now;
 }

@@ -12,7 +12,7 @@ import type {
   Observed,
   Permit,
   RecordWrite,
-  Room,
+  Actor,
   Store,
   StoreError,
   Telemetry,
@@ -25,7 +25,7 @@ export interface HostOptions {
   /** 12 hexadecimal digits. */
   readonly host: string;
   /** Factories of the host's actors, called at every load. */
-  readonly rooms: readonly (() => Room)[];
+  readonly rooms: readonly (() => Actor)[];
   readonly store: Store;
   readonly clock: Clock;
   readonly bus: Bus;

@@ -7,7 +7,7 @@
  *                         ▲──wait, attempt is stored──┘
  */
 import { host } from '../contracts/index.ts';
-import { canonicalJson, type Json, type Millis, PassingMap } from '../kernel/index.ts';
+import { canonicalJson, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
 import { isRetryable, type Refusal } from '../protocol/index.ts';
 import { fullJitter } from '../structures/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
@@ -28,7 +28,7 @@ const WAIT_MAX: Millis = 60_000;
 const TABLE = 'peer-outbox';
 const TRIES_TABLE = 'peer-tries'; // separate from the message, so that a redelivery does not rewrite it
 
-const NO_ROOMS: ReadonlySet<string> = new Set();
+const NO_ACTORS: ReadonlySet<string> = new Set();
 
 /** The fields of `Pending` that are not in the message's stored record. */
 type Transient = 'bytes' | 'redeliveries' | 'timer' | 'withheld';
@@ -52,8 +52,8 @@ export interface Ended {
 
 export class Outbox {
   readonly #unit: () => number;
-  readonly #pending = new PassingMap<string, Pending>();
-  readonly #peers = new PassingMap<string, Peer>();
+  readonly #pending = new HighChurnMap<string, Pending>();
+  readonly #peers = new HighChurnMap<string, Peer>();
   #overfull = 0;
 
   /** `unit` returns a random number in [0, 1), for jitter. */
@@ -78,7 +78,7 @@ export class Outbox {
     const text = canonicalMessage(envelope, data);
     const tries = history.length === 0 ? '[]' : canonicalJson(history, 1);
     const record = `{"envelope":${text},"gated":${gated},"history":${tries},"order":${canonicalJson(order)},"room":${canonicalJson(room)}}`;
-    batch.putText(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, envelope.id, record);
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, record);
     const pending: Pending = {
       envelope,
       room,
@@ -168,26 +168,26 @@ export class Outbox {
   }
 
   /** Removes an actor's unacknowledged messages with this idempotency key. It scans the whole outbox. */
-  revoke(room: string, idempotencyKey: string, batch: Batch): readonly Ended[] {
+  revoke(actor: string, idempotencyKey: string, batch: Batch): readonly Ended[] {
     const all = [...this.#pending.values()].filter(
-      (each) => each.room === room && each.envelope.idempotencyKey === idempotencyKey,
+      (each) => each.room === actor && each.envelope.idempotencyKey === idempotencyKey,
     );
     return all.map((each) => this.#end(each, null, batch));
   }
 
   /** Whether the actor has messages for a peer that has reached its limit. */
-  holds(room: string): boolean {
+  holds(actor: string): boolean {
     if (this.#overfull === 0) return false;
-    for (const peer of this.#peers.values()) if (isOverfull(peer) && peer.byRoom.has(room)) return true;
+    for (const peer of this.#peers.values()) if (isOverfull(peer) && peer.byRoom.has(actor)) return true;
     return false;
   }
 
   /** The actors that have messages for a matching peer. */
-  roomsOf(peers: (audience: string) => boolean): ReadonlySet<string> {
-    if (this.#peers.size === 0) return NO_ROOMS;
-    const rooms = new Set<string>();
-    for (const [audience, { byRoom }] of this.#peers) if (peers(audience)) for (const room of byRoom.keys()) rooms.add(room);
-    return rooms;
+  actorsSendingTo(matchesPeer: (audience: string) => boolean): ReadonlySet<string> {
+    if (this.#peers.size === 0) return NO_ACTORS;
+    const actors = new Set<string>();
+    for (const [audience, { byRoom }] of this.#peers) if (matchesPeer(audience)) for (const actor of byRoom.keys()) actors.add(actor);
+    return actors;
   }
 
   peers(): Extract<host.HostAnswer, { kind: 'outbox' }>['peers'] {
@@ -231,9 +231,9 @@ export class Outbox {
     else peer.byRoom.set(room, left);
     if (before && !isOverfull(peer)) this.#overfull -= 1;
     if (peer.pending === 0) this.#peers.delete(envelope.audience);
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TABLE, envelope.id, null);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TABLE, envelope.id, null);
     if (pending.redeliveries > 0 || pending.history.length > 0)
-      batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, null);
+      batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, null);
     if (order === null) return { pending, refusal, next: null };
     const line = peer.lines.get(order)!;
     const wasHead = line[0] === pending;
@@ -244,7 +244,7 @@ export class Outbox {
 
   #keepTries({ envelope, redeliveries, history }: Pending, batch: Batch): void {
     const value = { redeliveries, history } as unknown as Json;
-    batch.put(host.HOST_ROOM, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, value);
+    batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, TRIES_TABLE, envelope.id, value);
   }
 }
 

@@ -4,7 +4,7 @@
  * goes to the next one as soon as the directory names it.
  */
 import { host } from '../contracts/index.ts';
-import { type Id, type Json, type Millis, PassingMap } from '../kernel/index.ts';
+import { type Id, type Json, type Millis, HighChurnMap } from '../kernel/index.ts';
 import { type Envelope, makeEnvelope, type Place, type Refusal, Routes } from '../protocol/index.ts';
 import type { Admission } from './admission.ts';
 import type { Batch } from './batch.ts';
@@ -13,7 +13,7 @@ import type { Ended, Outbox } from './outbox.ts';
 import type { Pending } from './pending.ts';
 
 const DETAIL_MAX = 4000;
-const SEND = `${host.HOST_ROOM}\u0000send/`;
+const SEND = `${host.HOST_ACTOR}\u0000send/`;
 const ROUTED_MAX = 4096; // messages to agents that may still be answered `moved`; an older one waits for its redelivery
 const LOOKUPS_MAX = 1024; // the most agents with a pending directory lookup; further messages wait for their redelivery
 const SENDERS_MAX = 1024; // cached sources; enough for the actors of all peers, though not for all agents
@@ -29,7 +29,7 @@ export class Peers {
   readonly #options: HostOptions;
   readonly #admission: Admission;
   readonly #arm: (timer: string, at: Millis | null) => void;
-  readonly #acks = new PassingMap<string, host.Acknowledgement[]>();
+  readonly #acks = new HighChurnMap<string, host.Acknowledgement[]>();
   readonly #hostName: RegExp;
   readonly #own: string;
   /** By source: the address of its host, or null. */
@@ -52,12 +52,12 @@ export class Peers {
 
   /** The host that keeps this message until it is acknowledged, or null if the sender is local or uses a callback. */
   sender({ source, place }: Envelope): string | null {
-    const peer = this.#hostOf(source);
+    const peer = this.#senderHost(source);
     // A message with a place went over the bus even if this host sent it, because the agent has moved here.
     return peer === this.#own && place === null ? null : peer;
   }
 
-  #hostOf(source: string): string | null {
+  #senderHost(source: string): string | null {
     let peer = this.#senders.get(source);
     if (peer === undefined) {
       peer = this.#hostName.exec(source)?.[0] ?? null;
@@ -105,7 +105,7 @@ export class Peers {
 
   /** Returns the messages that these acknowledgements remove from the outbox. */
   acknowledged(envelope: Envelope, now: Millis, batch: Batch): Ended[] {
-    const from = this.#hostOf(envelope.source);
+    const from = this.#senderHost(envelope.source);
     if (from === null) return [];
     const { acks } = envelope.data as { readonly acks: readonly host.Acknowledgement[] };
     const ended = acks.flatMap(({ id, refusal, epoch }) => {
@@ -124,8 +124,8 @@ export class Peers {
   }
 
   /** Removes the messages that an actor revokes. */
-  revoke(room: string, idempotencyKey: string, batch: Batch): void {
-    const ended = this.outbox.revoke(room, idempotencyKey, batch);
+  revoke(actor: string, idempotencyKey: string, batch: Batch): void {
+    const ended = this.outbox.revoke(actor, idempotencyKey, batch);
     this.#clear(ended);
     for (const { next } of ended) if (next !== null) batch.after.push({ run: () => this.transmit(next) });
   }
@@ -169,8 +169,8 @@ export class Peers {
     // Ignore an answer about an earlier copy. If the message is no longer tracked, its redelivery resolves the host.
     if (routed === undefined || routed.epoch !== epoch) return;
     const { envelope } = routed;
-    const knowsBetter = this.#routes.moved(envelope.audience, epoch);
-    batch.after.push({ run: () => (knowsBetter ? this.#resend(envelope) : this.#lookUp(envelope, epoch)) });
+    const hasNewerRoute = this.#routes.moved(envelope.audience, epoch);
+    batch.after.push({ run: () => (hasNewerRoute ? this.#resend(envelope) : this.#lookUp(envelope, epoch)) });
   }
 
   /** Forgets a message that has left the outbox. */
@@ -204,8 +204,8 @@ export class Peers {
       for (let at = 0; at < acks.length; at += host.ACKS_MAX) {
         const data = { acks: acks.slice(at, at + host.ACKS_MAX) };
         const source = `host:${realm}/${name}`;
-        const spoken = { id: nextId(), source, time: clock.now(), subject: 'ack', audience, priority: 0 } as const;
-        bus.send(makeEnvelope(host.Ack, data, spoken));
+        const fields = { id: nextId(), source, time: clock.now(), subject: 'ack', audience, priority: 0 } as const;
+        bus.send(makeEnvelope(host.Ack, data, fields));
       }
     }
     this.#acks.clear();

@@ -6,7 +6,7 @@ import { host as own } from '../contracts/index.ts';
 import { assert, ClosedError } from '../kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import type { Commits } from './commits.ts';
-import { handledIn } from './dedupe.ts';
+import { parseHandledKeys } from './dedupe.ts';
 import type { Incarnation } from './incarnation.ts';
 import type { HostOptions } from './options.ts';
 import { parseRecord } from './records.ts';
@@ -65,14 +65,14 @@ export class Queries {
     const slot = loaded.actors.get(room);
     let answer: unknown;
     try {
-      assert(slot !== undefined || room === own.HOST_ROOM, `host ${this.#options.host} has no actor named ${room}`);
+      assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
       if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
       else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);
       else {
         const keys = loaded.dedupe.handledQuery(question.agent, question.after);
-        return this.#read(query, loaded, keys, (records) => ({ kind: 'handled', handled: handledIn(records) }));
+        return this.#read(query, loaded, keys, (records) => ({ kind: 'handled', handled: parseHandledKeys(records) }));
       }
     } catch (error) {
       return this.#fail(query, error);

@@ -1,17 +1,17 @@
 import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
 import { type Id, type Json, sha256, utf8 } from '../kernel/index.ts';
-import type { Context, Effects, JournaledLife, LedgerEntry, Room, RoomInput } from '../ports/index.ts';
+import type { Context, Effects, JournaledIncarnation, LedgerEntry, Actor, ActorInput } from '../ports/index.ts';
 import { defineContract, encodeLedgerHeader, makeEnvelope } from '../protocol/index.ts';
-import { replay, roomRandom } from './replay.ts';
+import { replay, actorRandom } from './replay.ts';
 
 const HOST = '0123456789ab';
 const id = (n: number): Id => `${HOST}00000001${n.toString(16).padStart(12, '0')}` as Id;
 
-type Does = (input: RoomInput, context: Context, out: Effects) => void;
+type Does = (input: ActorInput, context: Context, out: Effects) => void;
 
 /** A room that counts, draws, audits and starts something; `does` takes its place. */
-function room(does: Does = counts): () => Room {
+function actor(does: Does = counts): () => Actor {
   return () => ({
     name: 'counter',
     recordVersion: 1,
@@ -34,8 +34,8 @@ const counts: Does = (input, context, out) => {
 };
 
 /** What a host would have written for two timers in two commits. */
-function written(): { life: JournaledLife; entries: LedgerEntry[] } {
-  const random = roomRandom('seed', HOST, 'counter', 1);
+function written(): { life: JournaledIncarnation; entries: LedgerEntry[] } {
+  const random = actorRandom('seed', HOST, 'counter', 1);
   const commits = ['a', 'b'].map((key, i) => {
     const ids = [id(2 * i + 1), id(2 * i + 2)];
     const value = `{"at":${10 + i},"drawn":${random.below(1000)},"id":"${ids[0]}"}`;
@@ -89,9 +89,9 @@ function entry(index: number, commit: number, of: Id, time: number, body: Json):
   return { index, header, body: bytes, bodyHash: sha256(bytes), leaf: sha256(header), nodes: new Uint8Array(0) };
 }
 
-const replayed = (does?: Does, over: Partial<JournaledLife> = {}) => {
+const replayed = (does?: Does, over: Partial<JournaledIncarnation> = {}) => {
   const { life, entries } = written();
-  return replay({ rooms: [room(does)], seed: 'seed', host: HOST, life: { ...life, ...over }, entries });
+  return replay({ rooms: [actor(does)], seed: 'seed', host: HOST, life: { ...life, ...over }, entries });
 };
 
 describe('a replay of one life', () => {

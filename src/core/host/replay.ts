@@ -6,12 +6,12 @@
 import { canonicalJson, fromUtf8, type Id, type Json, type Random, seededRandom } from '../kernel/index.ts';
 import type {
   JournaledCommit,
-  JournaledLife,
+  JournaledIncarnation,
   JournalInput,
   LedgerEntry,
   RecordWrite,
-  Room,
-  RoomInput,
+  Actor,
+  ActorInput,
   StoredRecord,
 } from '../ports/index.ts';
 import { decodeLedgerHeader, type Envelope, type LedgerHeader } from '../protocol/index.ts';
@@ -19,15 +19,15 @@ import { Batch } from './batch.ts';
 import { Collector } from './collector.ts';
 
 /** Creates an actor's random stream. A replay gets the same numbers as the original incarnation. */
-export function roomRandom(seed: string, host: string, room: string, incarnation: number): Random {
-  return seededRandom(`${seed}/${host}/${room}/${incarnation}`);
+export function actorRandom(seed: string, host: string, actor: string, incarnation: number): Random {
+  return seededRandom(`${seed}/${host}/${actor}/${incarnation}`);
 }
 
 export interface ReplayOptions {
-  readonly rooms: readonly (() => Room)[];
+  readonly rooms: readonly (() => Actor)[];
   readonly seed: string;
   readonly host: string;
-  readonly life: JournaledLife;
+  readonly life: JournaledIncarnation;
   /** The whole ledger, or at least the entries of this incarnation. */
   readonly entries: readonly LedgerEntry[];
 }
@@ -50,10 +50,10 @@ export type Replayed =
 
 const HOST = 'host';
 // Returned if the actor generates more ids than it did originally, so that the comparison fails.
-const NOT_DRAWN = 'f'.repeat(32) as Id;
+const UNRECORDED_ID = 'f'.repeat(32) as Id;
 
 interface Slot {
-  readonly room: Room;
+  readonly room: Actor;
   readonly random: Random;
 }
 
@@ -68,10 +68,10 @@ export function replay({ rooms, seed, host, life, entries }: ReplayOptions): Rep
   const slots = new Map<string, Slot>();
   for (const make of rooms) {
     const room = make();
-    slots.set(room.name, { room, random: roomRandom(seed, host, room.name, incarnation) });
+    slots.set(room.name, { room, random: actorRandom(seed, host, room.name, incarnation) });
   }
   const ledger = new Map<number, Written[]>();
-  for (const one of writtenIn(entries, incarnation)) {
+  for (const one of incarnationEntries(entries, incarnation)) {
     const { commit } = one.header;
     ledger.set(commit, [...(ledger.get(commit) ?? []), one]);
   }
@@ -104,12 +104,12 @@ type Difference = Pick<Divergence, 'what' | 'expected' | 'actual'>;
 function feedAll(
   commit: JournaledCommit,
   slots: ReadonlyMap<string, Slot>,
-  life: { readonly host: string; readonly incarnation: number; readonly records: NonNullable<JournaledLife['records']> },
+  life: { readonly host: string; readonly incarnation: number; readonly records: NonNullable<JournaledIncarnation['records']> },
   batch: Batch,
 ): Difference | null {
   for (const input of commit.inputs) {
     const slot = slots.get(input.room);
-    const what = `input ${nameOf(input)}`;
+    const what = `input ${describeInput(input)}`;
     if (slot === undefined) return { what, expected: `an actor named ${input.room}`, actual: 'no such actor in this build' };
     try {
       feed(slot, input, life, batch);
@@ -123,18 +123,18 @@ function feedAll(
 function feed(
   { room, random }: Slot,
   { input, at, causation, ids }: JournalInput,
-  { host, incarnation, records }: { host: string; incarnation: number; records: NonNullable<JournaledLife['records']> },
+  { host, incarnation, records }: { host: string; incarnation: number; records: NonNullable<JournaledIncarnation['records']> },
   batch: Batch,
 ): void {
   let drawn = 0;
-  const nextId = (): Id => ids[drawn++] ?? NOT_DRAWN;
+  const nextId = (): Id => ids[drawn++] ?? UNRECORDED_ID;
   const collector = new Collector(room.name, room.recordVersion, nextId);
   const effects = collector.begin(batch, causation, at, input.kind === 'load');
-  if (input.kind === 'load') room.load(storedOf(records, room), at, effects);
-  else room.handle(input as RoomInput, { now: at, random, nextId, host, incarnation, causation }, effects);
+  if (input.kind === 'load') room.load(actorRecords(records, room), at, effects);
+  else room.handle(input as ActorInput, { now: at, random, nextId, host, incarnation, causation }, effects);
 }
 
-function* storedOf(records: NonNullable<JournaledLife['records']>, { name, coldTables }: Room): Iterable<StoredRecord> {
+function* actorRecords(records: NonNullable<JournaledIncarnation['records']>, { name, coldTables }: Actor): Iterable<StoredRecord> {
   for (const { room, table, key, version, value } of records)
     if (room === name && coldTables?.includes(table) !== true) yield { table, key, version, value: JSON.parse(value) as Json };
 }
@@ -150,13 +150,13 @@ function compareWrites(commit: JournaledCommit, batch: Batch): Difference | null
 }
 
 function compareRecords(commit: JournaledCommit, batch: Batch): Difference | null {
-  const rooms = (writes: Iterable<RecordWrite>): Map<string, string> => {
+  const actors = (writes: Iterable<RecordWrite>): Map<string, string> => {
     const found = new Map<string, string>();
     for (const { room, table, key, value } of writes) if (room !== HOST) found.set(`${room}/${table}/${key}`, value ?? 'deleted');
     return found;
   };
-  const expected = rooms(commit.writes);
-  const actual = rooms(batch.writes.list);
+  const expected = actors(commit.writes);
+  const actual = actors(batch.writes.list);
   for (const at of new Set([...expected.keys(), ...actual.keys()])) {
     const [then, now] = [expected.get(at) ?? 'not written', actual.get(at) ?? 'not written'];
     if (then !== now) return { what: `record ${at}`, ...aroundDifference(then, now) };
@@ -218,13 +218,13 @@ function compareMessages(commit: JournaledCommit, batch: Batch): Difference | nu
 }
 
 function messageText(
-  room: string,
+  actor: string,
   type: string,
   { audience, subject, causation }: Pick<Envelope, 'audience' | 'subject' | 'causation'>,
   data: string,
 ): { readonly what: string; readonly text: string } {
   const text = `to ${audience} with subject ${subject}, caused by ${causation ?? 'nothing'}: ${data}`;
-  return { what: `message ${type} of ${room}`, text };
+  return { what: `message ${type} of ${actor}`, text };
 }
 
 function compareEntries(
@@ -249,14 +249,14 @@ function entryText(
   return `${kind} ${id} caused by ${causation ?? 'nothing'} at ${time}: ${body ?? 'erased'}`;
 }
 
-function writtenIn(entries: readonly LedgerEntry[], incarnation: number): readonly Written[] {
+function incarnationEntries(entries: readonly LedgerEntry[], incarnation: number): readonly Written[] {
   return entries.flatMap(({ header, body }) => {
     const decoded = decodeLedgerHeader(header);
     return decoded?.incarnation === incarnation ? { header: decoded, body } : [];
   });
 }
 
-function nameOf({ input, room }: JournalInput): string {
+function describeInput({ input, room }: JournalInput): string {
   if (input.kind === 'message') return `message ${input.envelope.type} ${input.envelope.id} to ${room}`;
   if (input.kind === 'activity') return `outcome of ${input.key} for ${room}`;
   if (input.kind === 'local') return `requests of ${input.requests[0]?.key} to ${room}`;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { placesAt, ResumeStage } from './resume-stages.ts';
+import { stageConcurrency, ResumeStage } from './resume-stages.ts';
 
 describe('a stage of a resume', () => {
   it('is over when as many as it has places ended well', () => {
@@ -20,6 +20,6 @@ describe('a stage of a resume', () => {
   });
 
   it('lets one go at least', () => {
-    expect([placesAt(10, 4), placesAt(10, 100), placesAt(50, 5), placesAt(100, 7)]).toEqual([1, 10, 2, 7]);
+    expect([stageConcurrency(10, 4), stageConcurrency(10, 100), stageConcurrency(50, 5), stageConcurrency(100, 7)]).toEqual([1, 10, 2, 7]);
   });
 });

@@ -3,7 +3,7 @@
  * percentile within the objective if there is one. An error rate of 1 % or more halts again. The halt record stores the current
  * stage.
  */
-const ERRORS_OF = 100; // one error in this many halts again
+const ACTIVITIES_PER_ERROR = 100; // one error in this many halts again
 
 export type StageAnswer = 'stay' | 'next' | 'halt';
 
@@ -24,12 +24,12 @@ export class ResumeStage {
   }
 
   /** Records the end of an activity that began in this stage. */
-  ended(well: boolean, durationMs: number): StageAnswer {
+  ended(succeeded: boolean, durationMs: number): StageAnswer {
     const { places, p95MsMax } = this.#options;
-    if (!well) this.#errors += 1;
+    if (!succeeded) this.#errors += 1;
     this.#durations.push(durationMs);
     const count = this.#durations.length;
-    if (this.#errors * ERRORS_OF >= Math.max(count, places) && this.#errors > 0) return 'halt';
+    if (this.#errors * ACTIVITIES_PER_ERROR >= Math.max(count, places) && this.#errors > 0) return 'halt';
     if (count < Math.max(1, places)) return 'stay';
     const sorted = this.#durations.toSorted((a, b) => a - b);
     return p95MsMax !== null && sorted[Math.ceil(count * 0.95) - 1]! > p95MsMax ? 'halt' : 'next';
@@ -37,6 +37,6 @@ export class ResumeStage {
 }
 
 /** The concurrency for `share` percent of `full`. It is at least one, or the stage would never end. */
-export function placesAt(share: number, full: number): number {
+export function stageConcurrency(share: number, full: number): number {
   return Math.max(1, Math.floor((full * share) / 100));
 }

@@ -24,7 +24,7 @@ export function ruleGate(rules: readonly GateRule[]): Gate {
     policy,
     decide(action): Decision {
       const rule = rules.find(
-        ({ kind, name, principal }) => kind === action.kind && fits(name, action.name) && fits(principal, action.principal),
+        ({ kind, name, principal }) => kind === action.kind && matchesPattern(name, action.name) && matchesPattern(principal, action.principal),
       );
       const { verdict, reason } = rule ?? { verdict: 'deny', reason: 'no-rule' };
       return { verdict, id: `${action.kind}/${action.id}`, policy, reason };
@@ -32,6 +32,6 @@ export function ruleGate(rules: readonly GateRule[]): Gate {
   };
 }
 
-function fits(pattern: string, text: string): boolean {
+function matchesPattern(pattern: string, text: string): boolean {
   return pattern.endsWith('*') ? text.startsWith(pattern.slice(0, -1)) : text === pattern;
 }

@@ -2,7 +2,7 @@
  * The armed timers of one host, in a binary heap with lazy deletion. Timers with equal deadlines fire in the order in which they
  * were armed.
  */
-import { type Millis, PassingMap } from '../kernel/index.ts';
+import { type Millis, HighChurnMap } from '../kernel/index.ts';
 
 const STALE_MAX = 1024; // stale entries beyond the armed ones; a distant deadline that moves with each message would otherwise fill the memory
 
@@ -21,7 +21,7 @@ export function splitTimer(timer: string): readonly [room: string, key: string] 
 }
 
 export class Timers {
-  readonly #armed = new PassingMap<string, Entry>();
+  readonly #armed = new HighChurnMap<string, Entry>();
   #heap: Entry[] = [];
   #order = 0;
 

@@ -57,36 +57,36 @@ for (let i = 0; i < 16; i++) DIGITS[i.toString(16).charCodeAt(0)] = i;
  */
 export function hexInto(text: string, into: Uint8Array, at: number): boolean {
   let codes = 0;
-  let wrong = 0;
+  let invalid = 0;
   for (let i = 0; i < text.length; i += 2) {
     const high = text.charCodeAt(i);
     const low = text.charCodeAt(i + 1);
     const byte = (DIGITS[high & 127]! << 4) | DIGITS[low & 127]!;
     into[at++] = byte;
-    wrong |= byte; // an invalid digit is -1, which sets the sign bit
+    invalid |= byte; // an invalid digit is -1, which sets the sign bit
     codes |= high | low;
   }
-  return text.length % 2 === 0 && wrong >= 0 && codes < 128;
+  return text.length % 2 === 0 && invalid >= 0 && codes < 128;
 }
 
 const BASE64 = utf8('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
 const PADDING = 61; // the code of '='
 /**
- * Lookup tables between 12 bits and their two base64 characters, packed as a native-endian uint16. `TWELVE` has -1 for invalid
+ * Lookup tables between 12 bits and their two base64 characters, packed as a native-endian uint16. `BITS_BY_PAIR` has -1 for invalid
  * pairs.
  */
-const CHARACTERS = new Uint16Array(new Uint8Array(8192).map((_, i) => BASE64[i % 2 === 0 ? i >> 7 : (i >> 1) & 63]!).buffer);
-const TWELVE = new Int16Array(65_536).fill(-1);
-for (const [bits, characters] of CHARACTERS.entries()) TWELVE[characters] = bits;
+const PAIR_BY_BITS = new Uint16Array(new Uint8Array(8192).map((_, i) => BASE64[i % 2 === 0 ? i >> 7 : (i >> 1) & 63]!).buffer);
+const BITS_BY_PAIR = new Int16Array(65_536).fill(-1);
+for (const [bits, characters] of PAIR_BY_BITS.entries()) BITS_BY_PAIR[characters] = bits;
 
 /** RFC 4648, with padding. */
 export function base64(bytes: Uint8Array): string {
   const { length } = bytes;
   const out = new Uint16Array(Math.ceil(length / 3) * 2);
   for (let i = 0, at = 0; i < length; i += 3) {
-    const three = (bytes[i]! << 16) | ((i + 1 < length ? bytes[i + 1]! : 0) << 8) | (i + 2 < length ? bytes[i + 2]! : 0);
-    out[at++] = CHARACTERS[three >> 12]!;
-    out[at++] = CHARACTERS[three & 4095]!;
+    const triplet = (bytes[i]! << 16) | ((i + 1 < length ? bytes[i + 1]! : 0) << 8) | (i + 2 < length ? bytes[i + 2]! : 0);
+    out[at++] = PAIR_BY_BITS[triplet >> 12]!;
+    out[at++] = PAIR_BY_BITS[triplet & 4095]!;
   }
   const codes = new Uint8Array(out.buffer);
   if (length % 3 > 0) codes.fill(PADDING, codes.length - 3 + (length % 3));
@@ -103,19 +103,19 @@ export function fromBase64(text: string): Uint8Array | null {
   if (missing > 0) codes.fill(BASE64[0]!, length - missing);
   const pairs = new Uint16Array(codes.buffer);
   const whole = new Uint8Array((length / 4) * 3);
-  let wrong = 0;
+  let invalid = 0;
   for (let i = 0, at = 0; i < pairs.length; i += 2) {
-    const high = TWELVE[pairs[i]!]!;
-    const low = TWELVE[pairs[i + 1]!]!;
-    const three = (high << 12) | low;
-    wrong |= high | low; // an invalid pair is -1, which sets the sign bit
-    whole[at++] = three >> 16;
-    whole[at++] = three >> 8;
-    whole[at++] = three;
+    const high = BITS_BY_PAIR[pairs[i]!]!;
+    const low = BITS_BY_PAIR[pairs[i + 1]!]!;
+    const triplet = (high << 12) | low;
+    invalid |= high | low; // an invalid pair is -1, which sets the sign bit
+    whole[at++] = triplet >> 16;
+    whole[at++] = triplet >> 8;
+    whole[at++] = triplet;
   }
   const bytes = whole.subarray(0, whole.length - missing);
-  for (let i = bytes.length; i < whole.length; i++) wrong |= -whole[i]!; // the unused bits before the padding must be zero
-  return wrong < 0 ? null : bytes;
+  for (let i = bytes.length; i < whole.length; i++) invalid |= -whole[i]!; // the unused bits before the padding must be zero
+  return invalid < 0 ? null : bytes;
 }
 
 export function concat(...parts: readonly Uint8Array[]): Uint8Array {

@@ -21,43 +21,43 @@ export function canonicalJson(value: unknown, depth = 0): string {
       return String(value);
     case 'object':
       if (value === null) return 'null';
-      return Array.isArray(value) ? listOf(value, depth) : objectOf(value as Record<string, unknown>, depth);
+      return Array.isArray(value) ? stringifyArray(value, depth) : stringifyObject(value as Record<string, unknown>, depth);
     default:
       assert(false, `canonical JSON does not allow values of type ${typeof value}`);
   }
 }
 
-function listOf(list: readonly unknown[], depth: number): string {
+function stringifyArray(list: readonly unknown[], depth: number): string {
   let text = '[';
   // Iterate by index, so that a hole is rejected instead of skipped.
   for (let i = 0; i < list.length; i++) text += (i === 0 ? '' : ',') + canonicalJson(list[i], depth + 1);
   return `${text}]`;
 }
 
-function objectOf(object: Record<string, unknown>, depth: number): string {
-  refuseInstance(object);
+function stringifyObject(object: Record<string, unknown>, depth: number): string {
+  assertPlainObject(object);
   const keys = sortedKeys(object);
   let text = '{';
   for (let i = 0; i < keys.length; i++) {
     const key = keys[i]!;
     const field = object[key];
-    if (field !== undefined) text += (text.length === 1 ? '' : ',') + named(key) + canonicalJson(field, depth + 1);
+    if (field !== undefined) text += (text.length === 1 ? '' : ',') + quotedKey(key) + canonicalJson(field, depth + 1);
   }
   return text + '}';
 }
 
 const NAMES_MAX = 4096; // size of the cache of quoted keys; enough for the program's own field names
-const names = new Map<string, string>();
+const quotedKeys = new Map<string, string>();
 
-function named(key: string): string {
-  const known = names.get(key);
+function quotedKey(key: string): string {
+  const known = quotedKeys.get(key);
   if (known !== undefined) return known;
   const name = `${quoted(key)}:`;
-  if (names.size < NAMES_MAX && key.length <= 64) names.set(key, name);
+  if (quotedKeys.size < NAMES_MAX && key.length <= 64) quotedKeys.set(key, name);
   return name;
 }
 
-const FEW = 24; // up to this many keys, an in-place insertion sort beats `sort`, which allocates
+const INSERTION_SORT_MAX = 24; // up to this many keys, an in-place insertion sort beats `sort`, which allocates
 
 /** The object's keys, sorted by UTF-16 code units. */
 export function sortedKeys(object: object): string[] {
@@ -65,7 +65,7 @@ export function sortedKeys(object: object): string[] {
   for (let i = 1; i < keys.length; i++) {
     const key = keys[i]!;
     if (keys[i - 1]! <= key) continue;
-    if (keys.length > FEW) return keys.toSorted();
+    if (keys.length > INSERTION_SORT_MAX) return keys.toSorted();
     let at = i;
     for (; at > 0 && keys[at - 1]! > key; at--) keys[at] = keys[at - 1]!;
     keys[at] = key;
@@ -73,7 +73,7 @@ export function sortedKeys(object: object): string[] {
   return keys;
 }
 
-function refuseInstance(object: object): void {
+function assertPlainObject(object: object): void {
   const prototype: unknown = Object.getPrototypeOf(object);
   if (prototype !== Object.prototype && prototype !== null) assert(false, 'canonical JSON allows only plain objects and arrays');
 }
@@ -86,7 +86,7 @@ export function assertCanonical(value: unknown, depth = 0): void {
     for (let i = 0; i < value.length; i++) assertCanonical(value[i], depth + 1);
     return;
   }
-  refuseInstance(value);
+  assertPlainObject(value);
   for (const key in value) {
     const field = (value as Record<string, unknown>)[key];
     if (field !== undefined) assertCanonical(field, depth + 1);
@@ -115,8 +115,8 @@ export function equalJson(a: unknown, b: unknown): boolean {
   );
 }
 
-const NOT_AS_IT_IS = /[^ !#-[\]-~]/; // anything except printable ASCII that needs no escaping
+const MAY_NEED_ESCAPING = /[^ !#-[\]-~]/; // anything except printable ASCII that needs no escaping
 
 function quoted(text: string): string {
-  return NOT_AS_IT_IS.test(text) ? JSON.stringify(text) : `"${text}"`;
+  return MAY_NEED_ESCAPING.test(text) ? JSON.stringify(text) : `"${text}"`;
 }

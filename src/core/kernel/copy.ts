@@ -1,6 +1,6 @@
 /** Copies a caller's value at the boundary, so that later changes to it have no effect and only JSON gets in. */
 import type { Json } from './canonical.ts';
-import { InvalidDataError, messageOf, PayloadTooLargeError } from './errors.ts';
+import { InvalidDataError, errorMessage, PayloadTooLargeError } from './errors.ts';
 
 /** The largest value that a caller may hand over, in bytes of JSON. */
 export const PAYLOAD_BYTES_MAX: number = 16 * 1024 * 1024;
@@ -22,15 +22,15 @@ export function copyJson(value: unknown, what: string, bytesMax: number = PAYLOA
     return copier.copy(value);
   } catch (error) {
     if (copier.bytesLeft < 0) throw new PayloadTooLargeError(what, bytesMax);
-    const path = pointerOf(copier.path);
+    const path = jsonPointer(copier.path);
     const where = path === '/' ? 'it' : path.length > 200 ? `${path.slice(0, 200)}…` : path;
     if (copier.problem !== null) throw new InvalidDataError(`${what} is not JSON: ${where} ${copier.problem}`, { path });
-    throw new InvalidDataError(`${what} is not JSON: ${where} cannot be read (${messageOf(error)})`, { path, cause: error });
+    throw new InvalidDataError(`${what} is not JSON: ${where} cannot be read (${errorMessage(error)})`, { path, cause: error });
   }
 }
 
 /** An RFC 6901 pointer, except that the value itself is `/`. */
-export function pointerOf(path: readonly PropertyKey[]): string {
+export function jsonPointer(path: readonly PropertyKey[]): string {
   return `/${path.map((key) => String(key).replaceAll('~', '~0').replaceAll('/', '~1')).join('/')}`;
 }
 
@@ -53,7 +53,7 @@ export function isPlainObject(value: unknown): value is Record<string, unknown> 
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-const INSTEAD: Readonly<Record<string, string>> = {
+const SUGGESTED_CONVERSIONS: Readonly<Record<string, string>> = {
   Date: 'toISOString()',
   Map: 'Object.fromEntries()',
   Set: 'an array',
@@ -113,7 +113,7 @@ class Copier {
   #object(object: object): Json {
     if (!isPlainObject(object)) {
       const name = String((object.constructor as { readonly name?: unknown } | undefined)?.name);
-      return this.#refuse(`is an instance of ${name}; use ${Object.hasOwn(INSTEAD, name) ? INSTEAD[name] : 'a plain object'}`);
+      return this.#refuse(`is an instance of ${name}; use ${Object.hasOwn(SUGGESTED_CONVERSIONS, name) ? SUGGESTED_CONVERSIONS[name] : 'a plain object'}`);
     }
     const copy: Record<string, Json> = {};
     for (const key of Object.keys(object)) {

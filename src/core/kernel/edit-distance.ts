@@ -25,8 +25,8 @@ function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(1, Math.floor(word.length / 3)) + 1;
   for (const candidate of known) {
-    const away = candidate.startsWith(word) && word.length >= 3 ? 1 : editDistance(word, candidate);
-    if (away < least) [best, least] = [candidate, away];
+    const distance = candidate.startsWith(word) && word.length >= 3 ? 1 : editDistance(word, candidate);
+    if (distance < least) [best, least] = [candidate, distance];
   }
   return best;
 }

@@ -133,7 +133,7 @@ export type ErrorInfo = {
 };
 
 /** The message of anything that was thrown. Never throws, unlike `String(thrown)`. */
-export function messageOf(thrown: unknown): string {
+export function errorMessage(thrown: unknown): string {
   try {
     const message = (thrown as { readonly message?: unknown } | null | undefined)?.message;
     if (typeof message === 'string') return message;

@@ -21,7 +21,7 @@ export {
 export { boundedKey, sha256, sha256Hex } from './hash.ts';
 export { naturalExp, naturalLog } from './math.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json, sortedKeys } from './canonical.ts';
-export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, pointerOf, setField } from './copy.ts';
+export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, jsonPointer, setField } from './copy.ts';
 export { isJson } from './is-json.ts';
 export {
   CancelledError,
@@ -30,7 +30,7 @@ export {
   InvalidDataError,
   InvalidOptionError,
   MessageFailedError,
-  messageOf,
+  errorMessage,
   NonDeterminismError,
   OverloadedError,
   PayloadTooLargeError,
@@ -51,8 +51,8 @@ export {
 export { type Random, seededRandom } from './random.ts';
 export { type Id, type IdSource, idSource, isId } from './id.ts';
 export { Lanes, type Priority } from './lanes.ts';
-export { PassingMap } from './passing-map.ts';
+export { HighChurnMap } from './passing-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from './duration.ts';
 export { editDistance, hint } from './edit-distance.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';
-export { estimateIn } from './cost-estimate.ts';
+export { estimateFlag } from './cost-estimate.ts';

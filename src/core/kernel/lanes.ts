@@ -70,11 +70,11 @@ export class Lanes<T> {
   }
 
   /** Removes and returns all items that match the predicate, in queue order. O(size). */
-  remove(which: (item: T) => boolean): readonly T[] {
+  remove(predicate: (item: T) => boolean): readonly T[] {
     const removed: T[] = [];
     for (let lane = 0 as Priority; lane <= 3; lane = (lane + 1) as Priority) {
       const left = this.#lanes[lane].slice(this.#heads[lane]).filter((item) => {
-        if (!which(item)) return true;
+        if (!predicate(item)) return true;
         removed.push(item);
         return false;
       });

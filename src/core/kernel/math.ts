@@ -9,8 +9,8 @@ const LN2_HIGH = 0.6931471803691238; // its low bits are zero, so that k * LN2_H
 const LN2_LOW = 1.9082149292705877e-10;
 
 // Series coefficients, precomputed because a division costs ten times as much as a multiplication.
-const ODD_SHARES = Float64Array.from({ length: 10 }, (_, i) => 1 / (21 - 2 * i)); // 1/21, 1/19 ... 1/3
-const FACTORIAL_SHARES = Float64Array.from({ length: 15 }, (_, i) => 1 / factorial(14 - i)); // 1/14!, 1/13! ... 1
+const ODD_RECIPROCALS = Float64Array.from({ length: 10 }, (_, i) => 1 / (21 - 2 * i)); // 1/21, 1/19 ... 1/3
+const FACTORIAL_RECIPROCALS = Float64Array.from({ length: 15 }, (_, i) => 1 / factorial(14 - i)); // 1/14!, 1/13! ... 1
 
 const float = new Float64Array([1]);
 const words = new Uint32Array(float.buffer);
@@ -31,7 +31,7 @@ export function naturalLog(x: number): number {
   const s = (mantissa - 1) / (mantissa + 1);
   const z = s * s;
   let sum = 0;
-  for (let i = 0; i < ODD_SHARES.length; i++) sum = (sum + ODD_SHARES[i]!) * z;
+  for (let i = 0; i < ODD_RECIPROCALS.length; i++) sum = (sum + ODD_RECIPROCALS[i]!) * z;
   return exponent * LN2_HIGH + (2 * s * (1 + sum) + exponent * LN2_LOW);
 }
 
@@ -41,7 +41,7 @@ export function naturalExp(x: number): number {
   const k = Math.round(x / Math.LN2);
   const r = x - k * LN2_HIGH - k * LN2_LOW;
   let sum = 0;
-  for (let i = 0; i < FACTORIAL_SHARES.length; i++) sum = sum * r + FACTORIAL_SHARES[i]!;
+  for (let i = 0; i < FACTORIAL_RECIPROCALS.length; i++) sum = sum * r + FACTORIAL_RECIPROCALS[i]!;
   words[1 - HIGH] = 0;
   words[HIGH] = (k + 1023) << 20;
   return sum * float[0]!;

@@ -1,7 +1,7 @@
 /** Validates the options and arguments of public functions. An error names the function, the option and the value. */
 /* oxlint-disable typescript/no-unnecessary-type-parameters -- `T` makes the compiler demand a rule for each option */
 import { editDistance } from './edit-distance.ts';
-import { InvalidOptionError, messageOf } from './errors.ts';
+import { InvalidOptionError, errorMessage } from './errors.ts';
 
 /** Returns what is wrong with the value of the option `name`, or null. */
 export type OptionRule = ((value: unknown, name: string) => string | null) & { readonly isRequired?: true };
@@ -25,7 +25,7 @@ export function checkArgument(owner: string, name: string, value: unknown, check
   try {
     problem = check(value, name);
   } catch (error) {
-    throw new InvalidOptionError(`${owner}: ${label(name)} cannot be read (${messageOf(error)})`, { cause: error });
+    throw new InvalidOptionError(`${owner}: ${label(name)} cannot be read (${errorMessage(error)})`, { cause: error });
   }
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
 }
@@ -91,8 +91,8 @@ export function nearest(word: string, known: readonly string[]): string | null {
   let best: string | null = null;
   let least = Math.max(1, Math.floor(word.length / 3)) + 1;
   for (const candidate of known) {
-    const away = candidate.startsWith(word) && word.length >= 3 ? 1 : editDistance(word, candidate);
-    if (away < least) [best, least] = [candidate, away];
+    const distance = candidate.startsWith(word) && word.length >= 3 ? 1 : editDistance(word, candidate);
+    if (distance < least) [best, least] = [candidate, distance];
   }
   return best;
 }
@@ -130,16 +130,16 @@ function shape(rules: OptionRules): OptionRule {
     const notObject = anObject(value, name);
     if (notObject !== null) return notObject;
     const options = value as Readonly<Record<string, unknown>>;
-    const nameOf = (key: string): string => (name === '' ? key : `${name}.${key}`);
+    const qualifiedName = (key: string): string => (name === '' ? key : `${name}.${key}`);
     const unknown = Object.keys(options).find((key) => !Object.hasOwn(rules, key) && options[key] !== undefined);
     if (unknown !== undefined) {
       const near = nearest(unknown, known);
       const advice = near === null ? `the options are ${known.join(', ')}` : `did you mean "${near}"?`;
-      return `unknown option ${describeValue(nameOf(unknown))}; ${advice}`;
+      return `unknown option ${describeValue(qualifiedName(unknown))}; ${advice}`;
     }
     return firstProblem(Object.entries(rules), ([key, check]) => {
-      if (options[key] !== undefined) return check(options[key], nameOf(key));
-      return check.isRequired === true ? `${label(nameOf(key))} is required` : null;
+      if (options[key] !== undefined) return check(options[key], qualifiedName(key));
+      return check.isRequired === true ? `${label(qualifiedName(key))} is required` : null;
     });
   };
 }

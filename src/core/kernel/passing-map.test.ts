@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { PassingMap } from './passing-map.ts';
+import { HighChurnMap } from './passing-map.ts';
 
 it('holds what a Map holds, in its order, however much comes and goes', () => {
   const key = fc.integer({ min: 0, max: 20 });
@@ -11,7 +11,7 @@ it('holds what a Map holds, in its order, however much comes and goes', () => {
   );
   fc.assert(
     fc.property(fc.array(act, { minLength: 300, maxLength: 600 }), (acts) => {
-      const [plain, passing] = [new Map<number, number>(), new PassingMap<number, number>()];
+      const [plain, passing] = [new Map<number, number>(), new HighChurnMap<number, number>()];
       for (const [n, { does, key: at }] of acts.entries()) {
         for (const map of [plain, passing]) {
           if (does === 'set') map.set(at, n);

@@ -7,7 +7,7 @@
  */
 const DELETIONS_MIN = 64; // the map is replaced after this many deletions plus twice its size
 
-export class PassingMap<K, V> {
+export class HighChurnMap<K, V> {
   #map = new Map<K, V>();
   #deletions = 0;
 

@@ -21,7 +21,7 @@ export interface ActivityRequest extends Activity {
 export interface Activities {
   start(request: ActivityRequest, done: (outcome: Outcome) => void): void;
   /** Requests cancellation. The activity still reports one outcome: `cancelled`, or its result if it had already finished. */
-  cancel(room: string, key: string, fence: number): void;
+  cancel(actor: string, key: string, fence: number): void;
 }
 
 /** The last check before an activity starts, after the policy gate and halts have allowed it. Returns null to let it start. */

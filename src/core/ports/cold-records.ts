@@ -3,7 +3,7 @@
  * active. The types extend those of `room.ts`, so an actor that never reads does not have to handle them.
  */
 import type { Millis } from '../kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from './room.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from './room.ts';
 
 /** The most keys in one query, and the highest `limit`. */
 export const READ_RECORDS_MAX = 1000;
@@ -34,7 +34,7 @@ export interface RecordsInput {
 }
 
 /** What an actor with cold tables handles. */
-export type ColdRoomInput = RoomInput | RecordsInput;
+export type ColdActorInput = ActorInput | RecordsInput;
 
 /** The effects of an actor with cold tables. */
 export interface ColdEffects extends Effects {
@@ -45,12 +45,12 @@ export interface ColdEffects extends Effects {
   read(key: string, query: RecordQuery): void;
 }
 
-/** An actor that keeps some tables out of memory and reads their records on demand. It can be used wherever a `Room` can. */
-export interface ColdRoom<Q = unknown, A = unknown> extends Room<ColdRoomInput, Q, A> {
+/** An actor that keeps some tables out of memory and reads their records on demand. It can be used wherever a `Actor` can. */
+export interface ColdActor<Q = unknown, A = unknown> extends Actor<ColdActorInput, Q, A> {
   readonly coldTables: readonly string[];
   /** Rebuilds the state from the records of all other tables. `read` is allowed here too. */
   load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void;
-  handle(input: ColdRoomInput, ctx: Context, out: ColdEffects): void;
+  handle(input: ColdActorInput, ctx: Context, out: ColdEffects): void;
 }
 
 /** Why a query is invalid, or null. */

@@ -11,15 +11,15 @@ export {
   type Draft,
   type Effects,
   type Outcome,
-  type Room,
-  type RoomInput,
+  type Actor,
+  type ActorInput,
   type StoredRecord,
-  type Tried,
+  type FailedAttempt,
 } from './room.ts';
 export {
   type ColdEffects,
-  type ColdRoom,
-  type ColdRoomInput,
+  type ColdActor,
+  type ColdActorInput,
   type RecordQuery,
   type RecordsInput,
   queryProblem,
@@ -54,7 +54,7 @@ export { assertFits, type Register, type RegisterChange, type Registered, Regist
 export { type Directory, type Placed, type Placement } from './directory.ts';
 export { type Query, type QueryAnswer, QueryError, type QueryFilter, type QueryRequest } from './query.ts';
 export { type Keys, KeysError } from './keys.ts';
-export { type Journal, type JournalClass, type JournaledCommit, type JournaledLife, type JournalInput } from './journal.ts';
+export { type Journal, type JournalClass, type JournaledCommit, type JournaledIncarnation, type JournalInput } from './journal.ts';
 export type { LocalInput, LocalRequest } from './local-input.ts';
 export { type Action, approvalText, type Decision, type Gate, readApproval, type Trimmed } from './gate.ts';
 export { type Halt, type HaltRecord, type HaltState, type Observed, type PermissionLease } from './halt.ts';
@@ -76,6 +76,6 @@ export {
   sampledIds,
   type TraceContext,
   traceIds,
-  traceOf,
+  pickTraceContext,
   unpackTrace,
 } from './trace-context.ts';

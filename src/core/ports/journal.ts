@@ -3,7 +3,7 @@
  * committed in the same transaction as its effects, so a crash keeps both or neither.
  */
 import type { Id, Millis } from '../kernel/index.ts';
-import type { ColdRoomInput } from './cold-records.ts';
+import type { ColdActorInput } from './cold-records.ts';
 import type { LocalInput } from './local-input.ts';
 import type { RecordWrite, StoredWrite } from './store.ts';
 
@@ -16,7 +16,7 @@ export type JournalClass = 'full' | 'window' | 'none';
 export interface JournalInput {
   readonly room: string;
   /** `load` means that the actor was rebuilt from the records that the store returned when it was opened. */
-  readonly input: ColdRoomInput | LocalInput | { readonly kind: 'load' };
+  readonly input: ColdActorInput | LocalInput | { readonly kind: 'load' };
   /** Host time at which it was handled. */
   readonly at: Millis;
   readonly causation: Id | null;
@@ -42,7 +42,7 @@ export interface JournaledCommit {
 }
 
 /** The journal of one incarnation of a host, from opening its store until it stopped. */
-export interface JournaledLife {
+export interface JournaledIncarnation {
   readonly incarnation: number;
   /** The records that the host loaded at startup, or null if the journal does not have them. */
   readonly records: readonly StoredWrite[] | null;

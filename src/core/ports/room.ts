@@ -61,7 +61,7 @@ export type Outcome<R = unknown> =
   | { readonly status: 'unknown'; readonly detail: string };
 
 /** What an actor handles: a message, a timer that fired, or the outcome of an activity. */
-export type RoomInput =
+export type ActorInput =
   | { readonly kind: 'message'; readonly envelope: Envelope }
   | { readonly kind: 'timer'; readonly key: string }
   | {
@@ -120,7 +120,7 @@ export interface AuditEntry {
 }
 
 /** One failed attempt to process a message: why it failed, and when. */
-export interface Tried extends Refusal {
+export interface FailedAttempt extends Refusal {
   readonly at: Millis;
 }
 
@@ -161,7 +161,7 @@ export interface Effects {
    * Moves a message that this actor accepted to the host's dead letters, with its earlier attempts. A retry delivers the
    * envelope as given here.
    */
-  bury(envelope: Envelope, refusal: Refusal, tries: readonly Tried[], diagnosis?: Diagnosis): void;
+  bury(envelope: Envelope, refusal: Refusal, tries: readonly FailedAttempt[], diagnosis?: Diagnosis): void;
   /** @internal Removes a dead letter whose message this actor has taken up again. */
   settleLetter?(key: string): void;
   /** Records a metric. */
@@ -186,14 +186,14 @@ export interface Effects {
  * };
  * ```
  */
-export interface Room<I = RoomInput, Q = unknown, A = unknown> {
+export interface Actor<I = ActorInput, Q = unknown, A = unknown> {
   /** Unique within the host. Records are stored under it. */
   readonly name: string;
   /** Stored with each record. Raise it when the shape of the records changes, and migrate old ones in `load`. */
   readonly recordVersion: number;
   /** The contracts of the messages that this actor handles. */
   readonly contracts: readonly Contract[];
-  /** Tables whose records are not passed to `load`. See `ColdRoom`, which reads them on demand. Default: none. */
+  /** Tables whose records are not passed to `load`. See `ColdActor`, which reads them on demand. Default: none. */
   readonly coldTables?: readonly string[];
   /** Each of its activities begins a piece of work, so none starts under `skein freeze`. Default: they continue accepted work. */
   readonly startsWork?: true;

@@ -28,7 +28,7 @@ export function parseTrace(header: string | undefined, state = ''): TraceContext
 }
 
 /** Returns only the trace context fields of a message. */
-export function traceOf({ traceparent, tracestate }: TraceContext): TraceContext {
+export function pickTraceContext({ traceparent, tracestate }: TraceContext): TraceContext {
   return traceparent === undefined ? NO_TRACE : tracestate === undefined ? { traceparent } : { traceparent, tracestate };
 }
 

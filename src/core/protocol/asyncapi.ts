@@ -39,7 +39,7 @@ const KINDS = {
   dlq: 'is a dead letter',
 } as const;
 
-export function asyncApiOf(registry: ContractRegistry, { title, version, aliases }: AsyncApiInfo): AsyncApi {
+export function buildAsyncApi(registry: ContractRegistry, { title, version, aliases }: AsyncApiInfo): AsyncApi {
   const contracts = registry.list().toSorted((a, b) => (a.type < b.type ? -1 : 1));
   const schemas: Record<string, JsonSchema> = {};
   const messages: Record<string, Tree> = {};
@@ -57,7 +57,7 @@ export function asyncApiOf(registry: ContractRegistry, { title, version, aliases
       payload: { schemaFormat: SCHEMA_FORMAT, schema: { $ref: `#/components/schemas/${type}` } },
       correlationId: { $ref: '#/components/correlationIds/correlation' },
       tags: [{ name: contract.domain }, { name: contract.kind }],
-      'x-skein': termsOf(contract, registry.numberOf(type)!, aliases?.(type) ?? []),
+      'x-skein': skeinExtension(contract, registry.numberOf(type)!, aliases?.(type) ?? []),
     };
     channels[type] = {
       address: `sk.{realm}.t.${contract.domain}.${contract.kind}.${contract.name}.v${contract.version}.{bucket}`,
@@ -98,7 +98,7 @@ export function asyncApiOf(registry: ContractRegistry, { title, version, aliases
 
 const SCHEMA_FORMAT = 'application/schema+json;version=2020-12';
 
-function termsOf(contract: Contract, number: number, aliases: readonly string[]): Tree {
+function skeinExtension(contract: Contract, number: number, aliases: readonly string[]): Tree {
   const { version, minor, hash, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } =
     contract;
   const terms = { durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 };
@@ -112,14 +112,14 @@ function termsOf(contract: Contract, number: number, aliases: readonly string[])
 function addSchema({ type, schema }: Contract, schemas: Record<string, JsonSchema>): void {
   const { root, defs, trouble, malformed } = bundle(schema);
   assert(trouble.length === 0 && malformed === null, `${type} cannot be exported to AsyncAPI: ${malformed ?? trouble[0]}`);
-  const moved = (part: JsonSchema): JsonSchema => {
+  const rewriteRefs = (part: JsonSchema): JsonSchema => {
     if (!isSchemaObject(part)) return part;
-    const out = mapSchemas(part, moved);
+    const out = mapSchemas(part, rewriteRefs);
     const key = typeof out.$ref === 'string' ? out.$ref.slice('#/$defs/'.length) : null;
     return key === null ? out : ({ ...out, $ref: `#/components/schemas/${type}.${key}` } satisfies SchemaObject);
   };
-  schemas[type] = moved(root);
-  for (const [key, part] of Object.entries(defs)) schemas[`${type}.${key}`] = moved(part);
+  schemas[type] = rewriteRefs(root);
+  for (const [key, part] of Object.entries(defs)) schemas[`${type}.${key}`] = rewriteRefs(part);
 }
 
 const text = { type: 'string' } as const;

@@ -9,7 +9,7 @@ import {
   issueCertificate,
   needsOwnSignature,
   openCertificate,
-  speaksFor,
+  checkDelegation,
 } from './certificate.ts';
 import type { ContractKind } from './contract.ts';
 import { keyText } from './keys.ts';
@@ -71,7 +71,7 @@ describe('a delegation certificate', () => {
   it('lets the host say what it names, for whom it names, in its time and the skew around it', () => {
     const said = { agent: AGENT, host: hostName(A), kind: 'intent' } as const;
     const reason = (change: object, now: number): string | undefined =>
-      speaksFor(DELEGATION, { ...said, ...change }, now)?.reason;
+      checkDelegation(DELEGATION, { ...said, ...change }, now)?.reason;
     expect(reason({}, T0)).toBe(undefined);
     expect(reason({ kind: 'audit' }, T0)).toBe('denied');
     expect(reason({ host: hostName(B) }, T0)).toBe('bad-signature');

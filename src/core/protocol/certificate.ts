@@ -91,8 +91,8 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
   if (!Number.isSafeInteger(until) || until <= from || until - from > CERTIFICATE_LIFE_MAX) {
     return refuse('invalid', `the certificate is valid from ${from} to ${until}, but the limit is ${CERTIFICATE_LIFE_MAX} ms`);
   }
-  const agent = ascii(body.subarray(HEAD_BYTES, HEAD_BYTES + body[2]!));
-  const host = ascii(body.subarray(HEAD_BYTES + body[2]!));
+  const agent = decodePrincipal(body.subarray(HEAD_BYTES, HEAD_BYTES + body[2]!));
+  const host = decodePrincipal(body.subarray(HEAD_BYTES + body[2]!));
   if (!agent.startsWith('agent:') || !host.startsWith('host:')) return refuse('invalid', 'the certificate has invalid names');
   if (ring.memberOf(id) !== agent) return refuse('bad-signature', `the key of ${ring.memberOf(id)} may not sign for ${agent}`);
   const kinds = KINDS.filter((_, bit) => (bits & (1 << bit)) !== 0);
@@ -100,19 +100,19 @@ export function openCertificate(bytes: Uint8Array, ring: KeyRing, now: Millis): 
 }
 
 /** Checks that the delegation lets this host send this kind of message for this agent at `now`. Returns null if it does. */
-export function speaksFor(
+export function checkDelegation(
   delegation: Delegation,
-  said: { readonly agent: string; readonly host: string; readonly kind: ContractKind },
+  message: { readonly agent: string; readonly host: string; readonly kind: ContractKind },
   now: Millis,
 ): Refusal | null {
   const { agent, host, kinds, from, until } = delegation;
-  const may = `the certificate of ${host} for ${agent}`;
-  if (said.agent !== agent || said.host !== host) {
-    return { reason: 'bad-signature', detail: `${said.host} sent a message as ${said.agent} using ${may}` };
+  const certificateLabel = `the certificate of ${host} for ${agent}`;
+  if (message.agent !== agent || message.host !== host) {
+    return { reason: 'bad-signature', detail: `${message.host} sent a message as ${message.agent} using ${certificateLabel}` };
   }
-  if (!kinds.includes(said.kind)) return { reason: 'denied', detail: `${may} does not cover messages of kind ${said.kind}` };
-  if (now < from - SKEW) return { reason: 'bad-signature', detail: `${may} is not valid for another ${from - now} ms` };
-  if (now >= until + SKEW) return { reason: 'expired', detail: `${may} expired ${now - until} ms ago: renew it` };
+  if (!kinds.includes(message.kind)) return { reason: 'denied', detail: `${certificateLabel} does not cover messages of kind ${message.kind}` };
+  if (now < from - SKEW) return { reason: 'bad-signature', detail: `${certificateLabel} is not valid for another ${from - now} ms` };
+  if (now >= until + SKEW) return { reason: 'expired', detail: `${certificateLabel} expired ${now - until} ms ago: renew it` };
   return null;
 }
 
@@ -124,7 +124,7 @@ export function needsOwnSignature(contract: Pick<Contract, 'kind' | 'risk' | 'si
   return contract.signing === 'each' || (contract.kind === 'intent' && contract.risk === 'gated');
 }
 
-function ascii(bytes: Uint8Array): string {
+function decodePrincipal(bytes: Uint8Array): string {
   if (bytes.some((byte) => byte < 0x21 || byte > 0x7e)) return '';
   const text = fromUtf8(bytes);
   return isPrincipal(text) ? text : '';

@@ -85,11 +85,11 @@ export function countersign(note: string, witness: NoteSigner, at: Millis, hash:
   const text = note.slice(0, note.lastIndexOf('\n\n') + 1);
   const time = new Uint8Array(TIME_BYTES);
   new DataView(time.buffer).setBigUint64(0, BigInt(seconds));
-  const signature = base64(concat(keyHash(witness, hash), time, witness.sign(countersigned(text, seconds))));
+  const signature = base64(concat(keyHash(witness, hash), time, witness.sign(cosignatureMessage(text, seconds))));
   return `${note}— ${witness.name} ${signature}\n`;
 }
 
-function countersigned(text: string, seconds: number): Uint8Array {
+function cosignatureMessage(text: string, seconds: number): Uint8Array {
   return utf8(`cosignature/v1\ntime ${seconds}\n${text}`);
 }
 
@@ -107,8 +107,8 @@ export function parseNote(note: string): Note | null {
   if (lines.length > SIGNATURES_MAX) return null;
   const signatures: { name: string; keyHash: Uint8Array; signature: Uint8Array }[] = [];
   for (const line of lines) {
-    const [, name, written] = /^— (\S+) (\S+)$/.exec(line) ?? [];
-    const bytes = fromBase64(written ?? '');
+    const [, name, encoded] = /^— (\S+) (\S+)$/.exec(line) ?? [];
+    const bytes = fromBase64(encoded ?? '');
     if (name === undefined || bytes === null || bytes.length < 5) return null;
     signatures.push({ name, keyHash: bytes.subarray(0, 4), signature: bytes.subarray(4) });
   }
@@ -140,12 +140,12 @@ export function openNote(
   const { checkpoint, text, signatures } = parsed;
   let signedBy: NoteKey | null = null;
   const witnesses: Countersignature[] = [];
-  for (const { name, keyHash: named, signature } of signatures) {
-    const key = keys.find((one) => one.name === name && equalBytes(keyHash(one, hash), named));
+  for (const { name, keyHash: statedHash, signature } of signatures) {
+    const key = keys.find((candidate) => candidate.name === name && equalBytes(keyHash(candidate, hash), statedHash));
     if (key === undefined) continue;
-    const seconds = key.witness === true ? secondsOf(signature) : 0;
+    const seconds = key.witness === true ? cosignatureSeconds(signature) : 0;
     const [signed, tag] =
-      key.witness === true ? [countersigned(text, seconds), signature.subarray(TIME_BYTES)] : [utf8(text), signature];
+      key.witness === true ? [cosignatureMessage(text, seconds), signature.subarray(TIME_BYTES)] : [utf8(text), signature];
     if (!verify(key.publicKey, signed, tag)) return { ok: false, detail: `the signature of ${name} does not match the text` };
     if (key.witness === true) witnesses.push({ name, at: seconds * 1000 });
     else signedBy ??= key;
@@ -155,14 +155,14 @@ export function openNote(
   return { ok: false, detail: `no known key signed it (signed by ${names})` };
 }
 
-function secondsOf(signature: Uint8Array): number {
+function cosignatureSeconds(signature: Uint8Array): number {
   if (signature.length < TIME_BYTES) return 0; // a truncated signature fails verification anyway
   return Number(new DataView(signature.buffer, signature.byteOffset, signature.byteLength).getBigUint64(0));
 }
 
 /** Whether the note has a signature line for this key. The signature is not verified. */
 export function isSignedBy({ signatures }: Note, key: NoteKey, hash: Hash): boolean {
-  return signatures.some((one) => one.name === key.name && equalBytes(one.keyHash, keyHash(key, hash)));
+  return signatures.some((candidate) => candidate.name === key.name && equalBytes(candidate.keyHash, keyHash(key, hash)));
 }
 
 /** Formats a verifier key as `<name>+<key hash>+<type and public key in base64>`. */
@@ -171,11 +171,11 @@ export function noteKey(key: NoteKey, hash: Hash): string {
 }
 
 export function parseNoteKey(line: string, hash: Hash): NoteKey | null {
-  const [, name = '', named = '', written = ''] = /^([^\s+]+)\+([0-9a-f]{8})\+([A-Za-z0-9+/=]+)$/.exec(line.trim()) ?? [];
-  const bytes = fromBase64(written);
+  const [, name = '', statedHash = '', encoded = ''] = /^([^\s+]+)\+([0-9a-f]{8})\+([A-Za-z0-9+/=]+)$/.exec(line.trim()) ?? [];
+  const bytes = fromBase64(encoded);
   if (bytes?.length !== 33 || (bytes[0] !== ED25519 && bytes[0] !== COSIGNATURE)) return null;
   const key = { name, publicKey: bytes.subarray(1), ...(bytes[0] === COSIGNATURE ? { witness: true as const } : {}) };
-  return equalBytes(keyHash(key, hash), fromHex(named) ?? new Uint8Array(0)) ? key : null;
+  return equalBytes(keyHash(key, hash), fromHex(statedHash) ?? new Uint8Array(0)) ? key : null;
 }
 
 /** The first four bytes of SHA-256(name || newline || type || public key). */

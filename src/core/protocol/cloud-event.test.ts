@@ -5,7 +5,7 @@ import { envelope, idOf, orderNumber } from '../../../test/fixtures/envelopes.ts
 import { fromUtf8, utf8 } from '../kernel/index.ts';
 import { readCloudEvent, writeCloudEvent } from './cloud-event.ts';
 import { defineContract } from './contract.ts';
-import { type Coordination, deedOf, type Envelope } from './envelope.ts';
+import { type Coordination, messageIdentityKey, type Envelope } from './envelope.ts';
 
 const NOW = Date.UTC(2026, 10, 21);
 
@@ -132,7 +132,7 @@ describe('a CloudEvent', () => {
       }),
     );
     const numbered = defineContract('order.event.filled.v1', Type.Object({ fill: Type.Integer() }), { idempotency: 'fill' });
-    const deeds = ['a', 'b'].map((id) => deedOf(numbered, read({ ...foreign, id, data: { fill: 7 } }) as Envelope));
+    const deeds = ['a', 'b'].map((id) => messageIdentityKey(numbered, read({ ...foreign, id, data: { fill: 7 } }) as Envelope));
     expect(deeds[0]).toBe(deeds[1]); // an event's id names the event; what is done once, its contract says
   });
 

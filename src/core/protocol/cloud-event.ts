@@ -9,11 +9,11 @@
  * absent attribute means null, empty or the field's default.
  */
 import { type Id, isId, type Json, type Millis, type Priority, utf8 } from '../kernel/index.ts';
-import { findProblem, parseForeignJson } from './depth.ts';
+import { findJsonLimitProblem, parseForeignJson } from './depth.ts';
 import type { Coordination, Envelope } from './envelope.ts';
-import { foreignOf, namesOfForeign } from './foreign-event.ts';
-import { ROUTINGS, TRINARIES, VERBS } from './envelope-wire.ts';
-import { LIST_MAX, NAME_UNITS_MAX, WHOLE_MAX } from './limits.ts';
+import { recoverForeignEvent, foreignEventIds } from './foreign-event.ts';
+import { ROUTINGS, TRINARIES, COMMANDS } from './envelope-wire.ts';
+import { LIST_MAX, NAME_UNITS_MAX, UINT48_MAX } from './limits.ts';
 import type { Refusal } from './refusal.ts';
 import { ANY_SHAPE } from './wire.ts';
 import { Writer } from './wire-lanes.ts';
@@ -48,18 +48,18 @@ const SPANS = [
  * `readCloudEvent` applies.
  */
 export function writeCloudEvent(envelope: Envelope): Result<Uint8Array> {
-  const problem = findUnsayable(envelope);
+  const problem = findUnrepresentable(envelope);
   if (problem !== null) return refused(`message ${envelope.id} cannot be written as a CloudEvent: ${problem}`);
-  const bytes = utf8(JSON.stringify(attributesOf(envelope)));
-  const broken = findProblem(bytes);
-  return broken === null
+  const bytes = utf8(JSON.stringify(toAttributes(envelope)));
+  const limitProblem = findJsonLimitProblem(bytes);
+  return limitProblem === null
     ? { ok: true, value: bytes }
-    : refused(`message ${envelope.id} cannot be written as a CloudEvent: ${broken}`);
+    : refused(`message ${envelope.id} cannot be written as a CloudEvent: ${limitProblem}`);
 }
 
-function attributesOf(envelope: Envelope): Record<string, unknown> {
+function toAttributes(envelope: Envelope): Record<string, unknown> {
   const { coordination } = envelope;
-  const foreign = foreignOf(envelope);
+  const foreign = recoverForeignEvent(envelope);
   const out: Record<string, unknown> = {
     specversion: '1.0',
     id: foreign?.id ?? envelope.id,
@@ -95,35 +95,35 @@ function attributesOf(envelope: Envelope): Record<string, unknown> {
 
 /** The specification allows no control characters and no noncharacters in an attribute. */
 // oxlint-disable-next-line no-control-regex -- they are what is looked for
-const UNSAYABLE = /[\u0000-\u001f\u007f-\u009f\p{Surrogate}\p{Noncharacter_Code_Point}]/u;
+const FORBIDDEN_CHARACTER = /[\u0000-\u001f\u007f-\u009f\p{Surrogate}\p{Noncharacter_Code_Point}]/u;
 
-function findUnsayable(envelope: Envelope): string | null {
+function findUnrepresentable(envelope: Envelope): string | null {
   const { id, correlation, causation, source, type, dataschema, idempotencyKey, approvals, coordination, place } = envelope;
   if (![id, correlation, causation ?? id].every(isId)) return 'an id is not 32 hexadecimal digits';
   if ([source, type, idempotencyKey, place?.host].includes('')) return 'its source, type, place or idempotency key is empty';
   if (dataschema !== '' && !/^[0-9a-f]{64}$/.test(dataschema)) return 'its dataschema is not a SHA-256 hash';
   const names = [source, type, idempotencyKey, place?.host ?? '', ...NAMES.map(([, field]) => envelope[field])];
   if (names.some((name) => name.length > NAME_UNITS_MAX)) return `a name is longer than ${NAME_UNITS_MAX} characters`;
-  if (names.some((name) => UNSAYABLE.test(name))) return 'a name contains a control character or an unpaired surrogate';
+  if (names.some((name) => FORBIDDEN_CHARACTER.test(name))) return 'a name contains a control character or an unpaired surrogate';
   for (const list of [approvals, coordination?.requires ?? []]) {
     if (!isNameList(list)) return `a list has more than ${LIST_MAX} names, or an invalid name`;
   }
   const times = [envelope.time, coordination?.targetArrival ?? 0];
-  if (!times.every((time) => isWhole(time) && time <= TIME_MAX)) return 'a time is not in the years 1970 to 9999';
+  if (!times.every((time) => isUint48(time) && time <= TIME_MAX)) return 'a time is not in the years 1970 to 9999';
   const counters = [place?.epoch ?? 0, ...COUNTERS.map(([, field]) => envelope[field])];
-  const wholes = [...counters, ...SPANS.map(([, field]) => coordination?.[field] ?? 0)];
-  if (!wholes.every(isWhole)) return 'a counter or duration is not an integer in 0..2^48 - 1';
+  const integers = [...counters, ...SPANS.map(([, field]) => coordination?.[field] ?? 0)];
+  if (!integers.every(isUint48)) return 'a counter or duration is not an integer in 0..2^48 - 1';
   if (![0, 1, 2, 3].includes(envelope.priority) || !ROUTINGS.includes(envelope.routing))
     return 'its priority or routing is invalid';
-  if (coordination !== null && !isCoordinated(coordination)) return 'its coordination attributes are invalid';
+  if (coordination !== null && !isValidCoordination(coordination)) return 'its coordination attributes are invalid';
   // Check the data with the binary encoder, which rejects any value that JSON.stringify would drop or change.
   const probe = new Writer();
   if (!ANY_SHAPE.write(envelope.data, probe) || probe.flushText() < 0) return probe.explain();
   return null;
 }
 
-function isWhole(value: number): boolean {
-  return Number.isInteger(value) && value >= 0 && value <= WHOLE_MAX;
+function isUint48(value: number): boolean {
+  return Number.isInteger(value) && value >= 0 && value <= UINT48_MAX;
 }
 
 function isNameList(value: unknown): value is readonly string[] {
@@ -134,12 +134,12 @@ function isNameList(value: unknown): value is readonly string[] {
   );
 }
 
-function isCoordinated({ confidence, verb, expectation }: Pick<Coordination, 'confidence' | 'verb' | 'expectation'>): boolean {
+function isValidCoordination({ confidence, verb, expectation }: Pick<Coordination, 'confidence' | 'verb' | 'expectation'>): boolean {
   return (
     Number.isInteger(confidence) &&
     confidence >= 0 &&
     confidence <= 1000 &&
-    VERBS.includes(verb) &&
+    COMMANDS.includes(verb) &&
     TRINARIES.includes(expectation)
   );
 }
@@ -159,22 +159,22 @@ export function readCloudEvent(bytes: Uint8Array, now: Millis): Result<Envelope>
   if (!parsed.ok) return parsed;
   const event = parsed.value;
   if (typeof event !== 'object' || event === null || Array.isArray(event)) return refused('a CloudEvent must be a JSON object');
-  const taken = new Attributes(event as Readonly<Record<string, Json>>);
-  const envelope = envelopeOf(taken, now);
-  const problem = taken.problem ?? taken.unknown() ?? findUnsayable(envelope);
+  const attributes = new AttributeReader(event as Readonly<Record<string, Json>>);
+  const envelope = readEnvelope(attributes, now);
+  const problem = attributes.problem ?? attributes.unknown() ?? findUnrepresentable(envelope);
   return problem === null ? { ok: true, value: envelope } : refused(`invalid CloudEvent: ${problem}`);
 }
 
-function envelopeOf(from: Attributes, now: Millis): Envelope {
+function readEnvelope(from: AttributeReader, now: Millis): Envelope {
   if (from.text('specversion') !== '1.0') from.refuse('its specversion is not 1.0');
   if (!/^application\/json(\s*;\s*charset=utf-8)?$/i.test(from.text('datacontenttype', 'application/json'))) {
     from.refuse('its datacontenttype is not application/json');
   }
-  const [theirs, source, isTimed] = [from.text('id'), from.text('source'), from.has('time')];
+  const [eventId, source, isTimed] = [from.text('id'), from.text('source'), from.has('time')];
   const { time, finer } = isTimed ? from.instant('time') : { time: now, finer: '' };
-  const isOurs = isId(theirs) && isTimed && finer === '';
-  const foreign = isOurs ? null : namesOfForeign(source, { id: theirs, isTimed, finer });
-  const id = foreign?.id ?? (theirs as Id);
+  const isNativeEvent = isId(eventId) && isTimed && finer === '';
+  const foreign = isNativeEvent ? null : foreignEventIds(source, { id: eventId, isTimed, finer });
+  const id = foreign?.id ?? (eventId as Id);
   if (foreign !== null && from.has('idempotencykey'))
     from.refuse(
       'idempotencykey requires an id of 32 hexadecimal digits and a time in whole milliseconds; omit it to use the id as the key',
@@ -191,7 +191,7 @@ function envelopeOf(from: Attributes, now: Millis): Envelope {
     data: from.any('data'),
     correlation: from.text('correlation', id) as Id,
     causation: from.has('causation') ? (from.text('causation') as Id) : null,
-    idempotencyKey: foreign?.idempotencyKey ?? from.text('idempotencykey', theirs),
+    idempotencyKey: foreign?.idempotencyKey ?? from.text('idempotencykey', eventId),
     ttl: from.counter('ttl'),
     priority: from.number('priority', 1) as Priority,
     audience: from.text('audience', ''),
@@ -203,18 +203,18 @@ function envelopeOf(from: Attributes, now: Millis): Envelope {
     haltEpoch: from.counter('haltepoch'),
     approvals: from.list('approvals'),
     traceparent: from.text('traceparent', ''),
-    coordination: from.has('arrival') ? coordinationOf(from) : null,
+    coordination: from.has('arrival') ? readCoordination(from) : null,
     dependsOn: from.counter('dependson'),
   };
 }
 
-function coordinationOf(from: Attributes): Coordination {
+function readCoordination(from: AttributeReader): Coordination {
   return {
     targetArrival: from.time('arrival'),
     window: from.counter('arrivalwindow'),
     payloadWeight: from.counter('payloadweight'),
     requires: from.list('requires'),
-    verb: from.oneOf('verb', VERBS),
+    verb: from.oneOf('verb', COMMANDS),
     lead: from.counter('lead'),
     expectedProcessing: from.counter('processing'),
     confidence: from.number('confidence', -1),
@@ -223,10 +223,10 @@ function coordinationOf(from: Attributes): Coordination {
 }
 
 /** Reads the attributes of one event, and records which were read and the first problem found. */
-class Attributes {
+class AttributeReader {
   problem: string | null = null;
   readonly #event: Readonly<Record<string, Json>>;
-  readonly #asked = new Set<string>();
+  readonly #readNames = new Set<string>();
 
   constructor(event: Readonly<Record<string, Json>>) {
     this.#event = event;
@@ -241,12 +241,12 @@ class Attributes {
    * none.
    */
   unknown(): string | null {
-    const name = Object.keys(this.#event).find((each) => !this.#asked.has(each));
+    const name = Object.keys(this.#event).find((each) => !this.#readNames.has(each));
     return name === undefined ? null : `the attribute "${name.slice(0, 100)}" is not supported: remove it`;
   }
 
   any(name: string): Json {
-    this.#asked.add(name);
+    this.#readNames.add(name);
     return Object.hasOwn(this.#event, name) ? this.#event[name]! : null;
   }
 
@@ -254,31 +254,31 @@ class Attributes {
     return this.any(name) !== null; // the JSON format treats null as an absent attribute
   }
 
-  text(name: string, otherwise?: string): string {
+  text(name: string, fallback?: string): string {
     const value = this.any(name);
-    if (value === null && otherwise !== undefined) return otherwise;
+    if (value === null && fallback !== undefined) return fallback;
     if (typeof value === 'string' && value !== '') return value;
     this.refuse(`its ${name} is ${value === null ? 'missing' : 'empty or not a string'}`);
     return '';
   }
 
-  number(name: string, otherwise: number): number {
+  number(name: string, fallback: number): number {
     const value = this.any(name);
-    if (value === null) return otherwise;
+    if (value === null) return fallback;
     if (typeof value === 'number') return value;
     this.refuse(`its ${name} is not a number`);
-    return otherwise;
+    return fallback;
   }
 
   counter(name: string): number {
     const value = this.text(name, '0');
-    if (/^(0|[1-9][0-9]{0,14})$/.test(value) && Number(value) <= WHOLE_MAX) return Number(value);
+    if (/^(0|[1-9][0-9]{0,14})$/.test(value) && Number(value) <= UINT48_MAX) return Number(value);
     this.refuse(`its ${name} is not a decimal string in 0..2^48 - 1`);
     return 0;
   }
 
   instant(name: string): Instant {
-    const instant = instantOf(this.text(name));
+    const instant = parseInstant(this.text(name));
     if (instant === null) this.refuse(`its ${name} is not an RFC 3339 time from 1970 to 9999 with at most nanosecond precision`);
     return instant ?? { time: 0, finer: '' };
   }
@@ -297,8 +297,8 @@ class Attributes {
     return [];
   }
 
-  oneOf<T extends string>(name: string, allowed: readonly T[], otherwise?: T): T {
-    const value = this.text(name, otherwise);
+  oneOf<T extends string>(name: string, allowed: readonly T[], fallback?: T): T {
+    const value = this.text(name, fallback);
     const found = allowed.find((each) => each === value);
     if (found === undefined) this.refuse(`its ${name} is not one of ${allowed.join(', ')}`);
     return found ?? allowed[0]!;
@@ -318,7 +318,7 @@ interface Instant {
  * Parses an RFC 3339 time. Returns null if it is malformed or out of range, or has an impossible date, a leap second or more than
  * nanosecond precision.
  */
-function instantOf(text: string): Instant | null {
+function parseInstant(text: string): Instant | null {
   const match = RFC_3339.exec(text);
   if (match === null) return null;
   const [year, month, day, hour, minute, second] = match.slice(1, 7).map(Number) as [

@@ -1,7 +1,7 @@
 import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
 import { defineContract } from './contract.ts';
-import { isProjectable, opened, projectMessage, Projector } from './contract-projection.ts';
+import { isProjectable, openClosedObjects, projectMessage, Projector } from './contract-projection.ts';
 import { bundle } from './json-schema.ts';
 
 const closed = { additionalProperties: false } as const;
@@ -127,7 +127,7 @@ describe('reasoning about projection', () => {
     }
     expect(isProjectable(bundle({ type: 'array', uniqueItems: true, items: object }))).toBe(false);
     expect(isProjectable(bundle({ type: 'array', uniqueItems: true, items: { type: 'string' } }))).toBe(true);
-    expect(opened(bundle({ type: 'array', items: object })).root).toEqual({
+    expect(openClosedObjects(bundle({ type: 'array', items: object })).root).toEqual({
       type: 'array',
       items: { type: 'object', properties: { a: {} } },
     });

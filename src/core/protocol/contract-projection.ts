@@ -5,7 +5,7 @@
  * renames or converts anything.
  */
 import type { Contract } from './contract.ts';
-import { type Checker, checking } from './schema.ts';
+import { type Checker, validatorLibrary } from './schema.ts';
 import {
   bundle,
   type Bundle,
@@ -37,11 +37,11 @@ const projectors = new WeakMap<object, Projector>();
  */
 export function projectMessage<T>(contract: Contract<T>, value: unknown): Projected<T> {
   if (contract.check(value)) return { ok: true, value, dropped: [] };
-  const { value: kept, dropped } = projectorOf(contract.schema).project(value);
+  const { value: kept, dropped } = cachedProjector(contract.schema).project(value);
   return contract.check(kept) ? { ok: true, value: kept, dropped } : { ok: false, findings: contract.explain(kept) };
 }
 
-export function projectorOf(schema: object): Projector {
+export function cachedProjector(schema: object): Projector {
   let known = projectors.get(schema);
   if (known === undefined) projectors.set(schema, (known = new Projector(bundle(schema))));
   return known;
@@ -85,7 +85,7 @@ export class Projector {
     }
     if (Array.isArray(schema.allOf)) for (const part of schema.allOf as JsonSchema[]) out = this.#walk(part, out, path, depth);
     for (const keyword of ['anyOf', 'oneOf']) {
-      if (Array.isArray(schema[keyword])) out = this.#best(schema[keyword] as JsonSchema[], out, path, depth);
+      if (Array.isArray(schema[keyword])) out = this.#projectUnion(schema[keyword] as JsonSchema[], out, path, depth);
     }
     return Array.isArray(out) ? this.#array(schema, out, path, depth) : this.#object(schema, out as object, path, depth);
   }
@@ -128,7 +128,7 @@ export class Projector {
    * Projects onto a union. Prefers a branch that accepts the value unchanged, and then the one that keeps the most of it. If none
    * fits, the value is returned unchanged and fails validation later.
    */
-  #best(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): unknown {
+  #projectUnion(parts: readonly JsonSchema[], value: unknown, path: string, depth: number): unknown {
     if (parts.some((part) => this.#accepts(part, value))) return value;
     const before = this.#dropped;
     let choice = this.#chosen.get(value)?.find((each) => each.parts === parts && each.path === path);
@@ -153,7 +153,7 @@ export class Projector {
 
   #accepts(part: JsonSchema, value: unknown): boolean {
     let check = this.#checks.get(part);
-    if (check === undefined) this.#checks.set(part, (check = checking().Compile(standalone(part, this.#bundle.defs))));
+    if (check === undefined) this.#checks.set(part, (check = validatorLibrary().Compile(standalone(part, this.#bundle.defs))));
     return check.Check(value);
   }
 }
@@ -181,7 +181,7 @@ const SHAPE = ['properties', 'additionalProperties', 'patternProperties', 'requi
  * the compatibility checker can reason about the opened schema, and otherwise it is stricter. Every built-in contract qualifies.
  */
 export function isProjectable(of: Bundle): boolean {
-  const plain = (part: JsonSchema): boolean => {
+  const isSimple = (part: JsonSchema): boolean => {
     if (typeof part === 'boolean') return true;
     const inPlace = part.anyOf !== undefined || part.$ref !== undefined;
     const shaped = SHAPE.some((keyword) => part[keyword] !== undefined);
@@ -198,10 +198,10 @@ export function isProjectable(of: Bundle): boolean {
       return false;
     if ((inPlace && shaped) || (part.anyOf !== undefined && part.$ref !== undefined)) return false;
     let fits = true;
-    mapSchemas(part, (each) => ((fits &&= plain(each)), each));
+    mapSchemas(part, (each) => ((fits &&= isSimple(each)), each));
     return fits;
   };
-  return of.trouble.length === 0 && [of.root, ...Object.values(of.defs)].every(plain);
+  return of.trouble.length === 0 && [of.root, ...Object.values(of.defs)].every(isSimple);
 }
 
 const isScalar = (part: SchemaObject): boolean =>
@@ -211,7 +211,7 @@ const isScalar = (part: SchemaObject): boolean =>
  * Removes every `additionalProperties: false`. If `isProjectable` is true, the result describes what a projecting consumer
  * accepts.
  */
-export function opened(of: Bundle): Bundle {
+export function openClosedObjects(of: Bundle): Bundle {
   const open = (part: JsonSchema): JsonSchema => {
     if (typeof part === 'boolean') return part;
     const { additionalProperties, ...rest } = mapSchemas(part, open);

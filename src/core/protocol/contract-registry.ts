@@ -20,13 +20,13 @@ export interface ContractIdentity {
  * How this host reads one of the peer's contracts. `same`: the schemas are identical. `projected`: the minor versions differ, so
  * unknown fields are dropped. `unknown`: its messages become dead letters.
  */
-export type Understanding =
+export type ContractMatch =
   | { readonly how: 'same' | 'projected'; readonly contract: Contract }
   | { readonly how: 'unknown'; readonly refusal: Refusal };
 
-export type Agreement =
+export type ContractNegotiation =
   /** The result of the negotiation, keyed by the peer's wire numbers. */
-  | { readonly ok: true; readonly byNumber: ReadonlyMap<number, Understanding> }
+  | { readonly ok: true; readonly byNumber: ReadonlyMap<number, ContractMatch> }
   | { readonly ok: false; readonly refusal: Refusal };
 
 /** Numbers fit 16 bits in a frame. */
@@ -96,10 +96,10 @@ export class ContractRegistry {
    * Compares a peer's contract list with this registry. Rejects the whole list if it is malformed, or if the same version of a
    * contract has different hashes, because the hosts could then misread each other's messages.
    */
-  meet(theirs: readonly ContractIdentity[]): Agreement {
-    const byNumber = new Map<number, Understanding>();
+  meet(peerContracts: readonly ContractIdentity[]): ContractNegotiation {
+    const byNumber = new Map<number, ContractMatch>();
     const seen = new Set<string>();
-    for (const { type, minor, hash, number } of theirs) {
+    for (const { type, minor, hash, number } of peerContracts) {
       const wellFormed =
         TYPE.test(type) && HASH.test(hash) && Number.isSafeInteger(minor) && minor >= 0 && Number.isInteger(number);
       if (!wellFormed || number < 1 || number > CONTRACT_NUMBER_MAX || byNumber.has(number) || seen.has(type))

@@ -2,7 +2,7 @@ import { Type } from 'typebox';
 import { describe, expect, it } from 'vitest';
 import type { Id } from '../kernel/index.ts';
 import { defineContract } from './contract.ts';
-import { deedOf, makeEnvelope } from './envelope.ts';
+import { messageIdentityKey, makeEnvelope } from './envelope.ts';
 
 const Order = Type.Object(
   {
@@ -54,7 +54,7 @@ describe('a contract', () => {
   it('takes the same value of its idempotency field for the same deed, in whatever order that was written', () => {
     const pay = defineContract('order.intent.pay.v1', Type.Object({ bill: Type.Unknown() }), { idempotency: 'bill' });
     const spoken = { id: 'a'.repeat(32) as Id, source: 'agent:test/a', time: 0, subject: '', audience: 'agent:test/b' };
-    const deed = (bill: unknown): string => deedOf(pay, makeEnvelope(pay, { bill }, spoken));
+    const deed = (bill: unknown): string => messageIdentityKey(pay, makeEnvelope(pay, { bill }, spoken));
     expect(deed({ year: 1, of: [{ b: 0.5, a: null }] })).toBe(deed({ of: [{ a: null, b: 0.5 }], year: 1 }));
     expect(deed({ of: [1, 2] })).not.toBe(deed({ of: [2, 1] }));
   });

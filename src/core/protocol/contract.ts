@@ -14,10 +14,10 @@ import {
   type OptionRules,
   sha256Hex,
 } from '../kernel/index.ts';
-import { fieldsOf } from './json-schema.ts';
-import { WHOLE_MAX } from './limits.ts';
+import { schemaFieldNames } from './json-schema.ts';
+import { UINT48_MAX } from './limits.ts';
 import type { StandardSchema } from './standard-schema.ts';
-import { jsonSchemaValidator, type Validator, validatorOf } from './validator.ts';
+import { jsonSchemaValidator, type Validator, createValidator } from './validator.ts';
 
 export type ContractKind = 'intent' | 'event' | 'state' | 'audit' | 'dlq';
 
@@ -83,18 +83,18 @@ export type DataOf<C> = C extends Contract<infer T> ? T : never;
 /** The type of a contract's result. */
 export type ResultOf<C> = C extends Contract<unknown, infer R> ? R : never;
 
-type OutputOf<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
-type InputOf<S> = S extends StandardSchema<infer I, unknown> ? I : never;
-type TypeOf<N extends string, Risk> = string extends N
+type SchemaOutput<S> = S extends StandardSchema<unknown, infer O> ? O : S extends TSchema ? Static<S> : unknown;
+type SchemaInput<S> = S extends StandardSchema<infer I, unknown> ? I : never;
+type FullTypeName<N extends string, Risk> = string extends N
   ? string
   : N extends `${string}.${string}.${string}`
     ? N
     : `app.${Risk extends 'gated' ? 'intent' : 'event'}.${N extends `${string}.${string}` ? N : `${N}.v1`}`;
-type FieldOf<T> = T extends unknown ? ([keyof T] extends [never] ? string : keyof T) : never;
+type FieldName<T> = T extends unknown ? ([keyof T] extends [never] ? string : keyof T) : never;
 /** Refuses a key `K` that is not a field, by requiring a property that no string has. Unlike a conditional type, it lets a generic `S` pass. */
 type Key<S, K extends string> = K & Record<KeyProblem<S, K>, unknown>;
 type KeyProblem<S, K extends string> = S extends unknown
-  ? K extends 'id' | FieldOf<OutputOf<S>>
+  ? K extends 'id' | FieldName<SchemaOutput<S>>
     ? 'length'
     : string extends K
       ? 'length'
@@ -132,8 +132,8 @@ const OPTIONS: OptionRules<ContractOptions> = {
   risk: is.oneOf('open', 'gated'),
   orderingKey: is.nullable(is.string),
   idempotency: is.string,
-  ttlMin: is.integer(1, WHOLE_MAX),
-  ttlMax: is.integer(1, WHOLE_MAX),
+  ttlMin: is.integer(1, UINT48_MAX),
+  ttlMax: is.integer(1, UINT48_MAX),
   p50: is.number(0),
   p95: is.number(0),
   result: is.anything,
@@ -170,7 +170,7 @@ export function defineContract<
     readonly user?: Key<S, K>;
     readonly risk?: Risk;
   },
-): Contract<OutputOf<S>, OutputOf<R>, InputOf<S>, NoInfer<TypeOf<N, Risk>>>;
+): Contract<SchemaOutput<S>, SchemaOutput<R>, SchemaInput<S>, NoInfer<FullTypeName<N, Risk>>>;
 export function defineContract(
   name: string,
   schema: TSchema | StandardSchema,
@@ -182,8 +182,8 @@ export function defineContract(
   const kind = options.risk === 'gated' ? 'intent' : 'event'; // only a gated intent needs its author's own signature
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, ...terms } = options;
-  const data = validatorOf<unknown>(type, schema);
-  return assemble(type, data, result === undefined ? null : validatorOf(`the result of ${type}`, result), terms, {
+  const data = createValidator<unknown>(type, schema);
+  return assemble(type, data, result === undefined ? null : createValidator(`the result of ${type}`, result), terms, {
     encrypted,
     user,
   });
@@ -197,8 +197,8 @@ export function builtInContract<S extends TSchema>(
   type: string,
   schema: S,
   terms: Partial<ContractTerms> = {},
-): Contract<OutputOf<S>, OutputOf<undefined>, InputOf<S>> {
-  return assemble(type, jsonSchemaValidator<OutputOf<S>, InputOf<S>>(type, schema), null, terms);
+): Contract<SchemaOutput<S>, SchemaOutput<undefined>, SchemaInput<S>> {
+  return assemble(type, jsonSchemaValidator<SchemaOutput<S>, SchemaInput<S>>(type, schema), null, terms);
 }
 
 /** A contract from a stored document. Its schema is taken as it is, because it was accepted when the document was written. */
@@ -220,18 +220,18 @@ function assemble<T, R, I>(
     throw new InvalidOptionError(`${type}: ttlMin (${terms.ttlMin} ms) must be between 1 and ttlMax (${terms.ttlMax} ms)`);
   for (const field of [terms.orderingKey, terms.idempotency]) {
     if (field === null || field === 'id') continue;
-    const fields = fieldsOf(data.schema);
+    const fields = schemaFieldNames(data.schema);
     if (fields.includes(field)) continue;
     const known = fields.length === 0 ? 'it declares no fields' : `its fields are ${[...new Set(fields)].join(', ')}`;
     throw new InvalidOptionError(
       `${type}: ${field} is not a field of its schema, so it cannot be the ordering or idempotency key; ${known}`,
     );
   }
-  if (user !== undefined && !fieldsOf(data.schema).includes(user))
+  if (user !== undefined && !schemaFieldNames(data.schema).includes(user))
     throw new InvalidOptionError(`${type}: ${user} is not a field of its schema, so it cannot identify the user`);
   for (const field of encrypted) {
     if (field === user) throw new InvalidOptionError(`${type}: ${field} identifies the user, which is stored unencrypted`);
-    if (![data, result].some((one) => one !== null && fieldsOf(one.schema).includes(field)))
+    if (![data, result].some((one) => one !== null && schemaFieldNames(one.schema).includes(field)))
       throw new InvalidOptionError(`${type}: ${field} is not a field of its schema or its result, so it cannot be encrypted`);
     if (field === terms.orderingKey || (field === terms.idempotency && field !== 'id'))
       throw new InvalidOptionError(`${type}: ${field} is the ordering or idempotency key, which is stored unencrypted`);
@@ -248,7 +248,7 @@ function assemble<T, R, I>(
     ...protection,
     ...(user !== undefined && { user }),
   };
-  return Object.freeze(Object.assign(new Meaning(type, data.schema, terms), data, terms, named));
+  return Object.freeze(Object.assign(new LazyHash(type, data.schema, terms), data, terms, named));
 }
 
 /** A structural check, because a fleet's file may have loaded another copy of this package. */
@@ -264,7 +264,7 @@ export const aContract: OptionRule = is.rule('a contract from defineContract()',
  * Provides a contract's lazily computed `hash`. The getter is on a class because an own getter would put the contract object into
  * V8's slow dictionary mode, and every message reads its contract.
  */
-class Meaning {
+class LazyHash {
   readonly #type: string;
   readonly #schema: TSchema;
   readonly #terms: ContractTerms;
@@ -280,14 +280,14 @@ class Meaning {
     if (this.#digest !== null) return this.#digest;
     const { minor, ...terms } = this.#terms; // Minor 0 is left out, so that a contract that never changed keeps its hash.
     const type = minor === 0 ? this.#type : `${this.#type}.${minor}`;
-    return (this.#digest = sha256Hex(canonicalJson({ type, schema: meaningOf(this.#schema), terms })));
+    return (this.#digest = sha256Hex(canonicalJson({ type, schema: normalizeSchema(this.#schema), terms })));
   }
 }
 
 /** Documentation keywords. They are not hashed, so they can be edited without affecting compatibility. */
 const ANNOTATIONS = new Set(['title', 'description', '$comment', 'examples', 'default', 'deprecated', 'readOnly', 'writeOnly']);
-/** Keywords whose keys are user-chosen names instead of keywords. The values of the `DATA` keywords below are literal data. */
-const NAMED = new Set([
+/** Keywords whose keys are user-chosen names instead of keywords. The values of the `LITERAL_KEYWORDS` keywords below are literal data. */
+const NAME_MAP_KEYWORDS = new Set([
   'properties',
   'patternProperties',
   '$defs',
@@ -296,21 +296,21 @@ const NAMED = new Set([
   'dependentRequired',
   'dependencies',
 ]);
-const DATA = new Set(['const', 'enum']);
+const LITERAL_KEYWORDS = new Set(['const', 'enum']);
 
 /** Normalizes a schema for hashing: removes annotations and sorts `required`. */
-export function meaningOf(schema: unknown): unknown {
-  const walk = (value: unknown, names: boolean): unknown => {
+export function normalizeSchema(schema: unknown): unknown {
+  const walk = (value: unknown, keysAreNames: boolean): unknown => {
     if (Array.isArray(value)) return value.map((each) => walk(each, false));
     if (value === null || typeof value !== 'object') return value;
     const out: Record<string, unknown> = {};
     for (const [key, each] of Object.entries(value)) {
-      if (!names && ANNOTATIONS.has(key)) continue;
+      if (!keysAreNames && ANNOTATIONS.has(key)) continue;
       let kept: unknown;
-      if (!names && DATA.has(key)) kept = each;
-      else if (!names && key === 'required' && Array.isArray(each))
+      if (!keysAreNames && LITERAL_KEYWORDS.has(key)) kept = each;
+      else if (!keysAreNames && key === 'required' && Array.isArray(each))
         kept = (each as string[]).toSorted((a, b) => (a < b ? -1 : 1));
-      else kept = walk(each, !names && NAMED.has(key));
+      else kept = walk(each, !keysAreNames && NAME_MAP_KEYWORDS.has(key));
       // A property may be called `__proto__`; assignment would lose it.
       Object.defineProperty(out, key, { value: kept, enumerable: true });
     }

@@ -21,7 +21,7 @@ const LETTER_U = 0x75;
  * infinite.
  */
 export function parseForeignJson(bytes: Uint8Array): Result<Json> {
-  const problem = findProblem(bytes);
+  const problem = findJsonLimitProblem(bytes);
   if (problem !== null) return refused(problem);
   try {
     return { ok: true, value: JSON.parse(fromUtf8(bytes)) as Json };
@@ -38,7 +38,7 @@ function refused(detail: string): Result<never> {
  * Returns the first violated limit, or null. It does not validate the syntax, which is left to the parser, but it is safe on any
  * input.
  */
-export function findProblem(bytes: Uint8Array): string | null {
+export function findJsonLimitProblem(bytes: Uint8Array): string | null {
   if (bytes.length > FRAME_BYTES_MAX) return `it has ${bytes.length} bytes, the limit is ${FRAME_BYTES_MAX}`;
   /** A stack with the keys of each open object, or null for an open array. */
   const open: (Set<string> | null)[] = [];
@@ -60,7 +60,7 @@ export function findProblem(bytes: Uint8Array): string | null {
         keyNext = (open.at(-1) ?? null) !== null;
         break;
       case QUOTE: {
-        const end = endOfString(bytes, at);
+        const end = findStringEnd(bytes, at);
         if (typeof end === 'string') return end;
         if (keyNext) {
           const problem = keyProblem(bytes.subarray(at, end + 1), open.at(-1)!);
@@ -80,7 +80,7 @@ export function findProblem(bytes: Uint8Array): string | null {
  * Returns the index of the closing quote, or an error message. The length limit applies to the string's UTF-8 bytes after
  * unescaping.
  */
-function endOfString(bytes: Uint8Array, start: number): number | string {
+function findStringEnd(bytes: Uint8Array, start: number): number | string {
   let length = 0;
   for (let at = start + 1; at < bytes.length; at++) {
     const byte = bytes[at]!;

@@ -35,11 +35,11 @@
  */
 import { fromUtf8, hexInto, type Id, type Priority } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
-import type { Coordination, Envelope, Place, Routing, Trinary, Verb } from './envelope.ts';
-import { LIST_MAX, NAME_UNITS_MAX, NAMES_BYTES_MAX, utf8Length, WHOLE_MAX } from './limits.ts';
+import type { Coordination, Envelope, Place, Routing, Trinary, Command } from './envelope.ts';
+import { LIST_MAX, NAME_UNITS_MAX, NAMES_BYTES_MAX, utf8Length, UINT48_MAX } from './limits.ts';
 import type { Refusal } from './refusal.ts';
 import { ANY_SHAPE } from './wire.ts';
-import { endsInHalf, Reader, Writer } from './wire-lanes.ts';
+import { splitsSurrogatePair, Reader, Writer } from './wire-lanes.ts';
 import { type Result, WireTable } from './wire-table.ts';
 
 export const MESSAGE_BYTES_MIN = 49;
@@ -61,19 +61,19 @@ const HAS_LISTS = 128;
  * Lookup tables from the value of header byte 6, and of byte 7, to the size of the optional fields that it announces. List
  * entries are not included.
  */
-const FLAG_BYTES = sumsOf([0, 0, 0, 0, 16, COORDINATION_BYTES, 2, 8]);
-const MORE_BYTES = sumsOf([16, 6, 6, 6, 2, 2, 2, 2]);
+const FLAG_BYTES = sizesByFlags([0, 0, 0, 0, 16, COORDINATION_BYTES, 2, 8]);
+const MORE_FLAG_BYTES = sizesByFlags([16, 6, 6, 6, 2, 2, 2, 2]);
 /** The header size with every optional field, including the name lengths of a contract that was not negotiated. */
-const HEAD_BYTES_MAX = MESSAGE_BYTES_MIN + FLAG_BYTES[255]! + MORE_BYTES[255]! + 4;
+const HEAD_BYTES_MAX = MESSAGE_BYTES_MIN + FLAG_BYTES[255]! + MORE_FLAG_BYTES[255]! + 4;
 const SHARED_MAX = 255;
 
-function sumsOf(bytes: readonly number[]): Uint8Array {
+function sizesByFlags(bytes: readonly number[]): Uint8Array {
   return Uint8Array.from({ length: 256 }, (_, flags) => bytes.reduce((sum, each, bit) => sum + ((flags >> bit) & 1) * each, 0));
 }
 
 // The indexes in these three lists are sent on the wire, so only append to them.
 export const ROUTINGS: readonly Routing[] = ['direct', 'broadcast', 'scatter-gather', 'pipeline'];
-export const VERBS: readonly Verb[] = ['observe', 'orient', 'decide', 'act', 'record', 'sync'];
+export const COMMANDS: readonly Command[] = ['observe', 'orient', 'decide', 'act', 'record', 'sync'];
 export const TRINARIES: readonly Trinary[] = ['ready', 'conflict', 'transit'];
 
 // ---- writing ----
@@ -90,15 +90,15 @@ export function writeEnvelope(to: Writer, envelope: Envelope, table: WireTable):
 
 /** A scratch writer without a size limit, because a local message can be large: a run starts with thousands of tasks. */
 const probe = new Writer(Infinity);
-const NOTHING_AGREED = new WireTable([]);
+const EMPTY_WIRE_TABLE = new WireTable([]);
 
 /**
  * Checks that an envelope is valid for delivery within one host. Returns null if so, and otherwise a refusal that locates the
  * value which is not JSON or exceeds a limit.
  */
-export function findUnsayable(envelope: Envelope): Refusal | null {
+export function findEncodingProblem(envelope: Envelope): Refusal | null {
   probe.reset(0);
-  return writeEnvelope(probe, envelope, NOTHING_AGREED);
+  return writeEnvelope(probe, envelope, EMPTY_WIRE_TABLE);
 }
 
 function write(to: Writer, envelope: Envelope, table: WireTable, start: number): boolean {
@@ -116,7 +116,7 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
   if (!to.reserve(HEAD_BYTES_MAX + 2 * (approvals.length + requires))) return false;
   const { bytes } = to;
   const { source, subject, audience, keyId, session, traceparent, sequence, haltEpoch, dependsOn } = envelope;
-  const more =
+  const moreFlags =
     (correlation === id ? 0 : HAS_CORRELATION) |
     (sequence === 0 ? 0 : HAS_SEQUENCE) |
     (haltEpoch === 0 ? 0 : HAS_HALT_EPOCH) |
@@ -133,13 +133,13 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
     (coordination === null ? 0 : HAS_COORDINATION) |
     (idempotencyKey === id ? 0 : HAS_KEY) |
     (place === null ? 0 : HAS_PLACE);
-  bytes[start + 7] = more;
-  const shared = sharedBy(source, audience);
+  bytes[start + 7] = moreFlags;
+  const shared = sharedPrefixLength(source, audience);
   const rest = shared === 0 ? audience : audience.slice(shared);
   bytes[start + 32] = shared;
   if (
-    !putWhole(to, start + 14, envelope.time) ||
-    !putWhole(to, start + 20, envelope.ttl) ||
+    !putUint48(to, start + 14, envelope.time) ||
+    !putUint48(to, start + 20, envelope.ttl) ||
     !putLength(to, start + 26, source) ||
     !putLength(to, start + 28, subject) ||
     !putLength(to, start + 30, audience) ||
@@ -153,9 +153,9 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
   if (
     !(correlation === id || appendId(to, correlation)) ||
     !(causation === null || appendId(to, causation)) ||
-    !(sequence === 0 || appendWhole(to, sequence)) ||
-    !(haltEpoch === 0 || appendWhole(to, haltEpoch)) ||
-    !(dependsOn === 0 || appendWhole(to, dependsOn)) ||
+    !(sequence === 0 || appendUint48(to, sequence)) ||
+    !(haltEpoch === 0 || appendUint48(to, haltEpoch)) ||
+    !(dependsOn === 0 || appendUint48(to, dependsOn)) ||
     !(idempotencyKey === id || appendName(to, idempotencyKey)) ||
     !(keyId === '' || appendName(to, keyId)) ||
     !(session === '' || appendName(to, session)) ||
@@ -163,14 +163,14 @@ function write(to: Writer, envelope: Envelope, table: WireTable, start: number):
   ) {
     return false;
   }
-  if ((more & HAS_LISTS) !== 0) {
+  if ((moreFlags & HAS_LISTS) !== 0) {
     bytes[to.at] = approvals.length;
     bytes[to.at + 1] = requires;
     to.at += 2;
   }
   for (const approval of approvals) if (!appendName(to, approval)) return false;
   if (coordination !== null && !putCoordination(to, coordination)) return false;
-  if (place !== null && !(appendWhole(to, place.epoch) && appendName(to, place.host))) return false;
+  if (place !== null && !(appendUint48(to, place.epoch) && appendName(to, place.host))) return false;
   if (entry === undefined && !(appendName(to, envelope.type) && appendName(to, envelope.dataschema))) return false;
   const units = to.text.length;
   const payloadAt = to.at;
@@ -196,7 +196,7 @@ let lastShared = 0;
  * The length of the common prefix of source and audience, which is long within a realm. Only ASCII counts, so that no character
  * is split. The last result is cached, because consecutive messages often have the same addresses.
  */
-function sharedBy(source: string, audience: string): number {
+function sharedPrefixLength(source: string, audience: string): number {
   if (source === lastSource && audience === lastAudience) return lastShared;
   const most = Math.min(source.length, audience.length, SHARED_MAX);
   let shared = 0;
@@ -210,23 +210,23 @@ function sharedBy(source: string, audience: string): number {
 function putCoordination(to: Writer, coordination: Coordination): boolean {
   const { at, bytes } = to;
   const { confidence } = coordination;
-  const verb = VERBS.indexOf(coordination.verb);
+  const command = COMMANDS.indexOf(coordination.verb);
   const expectation = TRINARIES.indexOf(coordination.expectation);
-  if (verb < 0 || expectation < 0)
+  if (command < 0 || expectation < 0)
     return to.refuse(`its verb (${coordination.verb}) or expectation (${coordination.expectation}) is invalid`);
   if (!Number.isInteger(confidence) || confidence < 0 || confidence > 1000) {
     return to.refuse(`its confidence is ${confidence}, not an integer in 0..1000`);
   }
   putU16(bytes, at + 30, confidence);
-  bytes[at + 32] = verb;
+  bytes[at + 32] = command;
   bytes[at + 33] = expectation;
   to.at += COORDINATION_BYTES;
   return (
-    putWhole(to, at, coordination.targetArrival) &&
-    putWhole(to, at + 6, coordination.window) &&
-    putWhole(to, at + 12, coordination.payloadWeight) &&
-    putWhole(to, at + 18, coordination.lead) &&
-    putWhole(to, at + 24, coordination.expectedProcessing) &&
+    putUint48(to, at, coordination.targetArrival) &&
+    putUint48(to, at + 6, coordination.window) &&
+    putUint48(to, at + 12, coordination.payloadWeight) &&
+    putUint48(to, at + 18, coordination.lead) &&
+    putUint48(to, at + 24, coordination.expectedProcessing) &&
     coordination.requires.every((name) => appendName(to, name))
   );
 }
@@ -242,13 +242,13 @@ function appendId(to: Writer, id: string): boolean {
   return putId(to, to.at - 16, id);
 }
 
-function appendWhole(to: Writer, value: number): boolean {
+function appendUint48(to: Writer, value: number): boolean {
   to.at += 6;
-  return putWhole(to, to.at - 6, value);
+  return putUint48(to, to.at - 6, value);
 }
 
-function putWhole(to: Writer, at: number, value: number): boolean {
-  if (!Number.isInteger(value) || value < 0 || value > WHOLE_MAX) return to.refuse(`${value} is not an integer in 0..2^48 - 1`);
+function putUint48(to: Writer, at: number, value: number): boolean {
+  if (!Number.isInteger(value) || value < 0 || value > UINT48_MAX) return to.refuse(`${value} is not an integer in 0..2^48 - 1`);
   putU16(to.bytes, at, Math.floor(value / 0x1_0000_0000));
   putU32(to.bytes, at + 2, value >>> 0);
   return true;
@@ -259,7 +259,7 @@ function putLength(to: Writer, at: number, name: string): boolean {
   putU16(to.bytes, at, name.length);
   if (name === '') return true;
   if (name.length > NAME_UNITS_MAX) return to.refuse(`a name has ${name.length} characters, the limit is ${NAME_UNITS_MAX}`);
-  return !endsInHalf(name) || to.refuse('a name contains an unpaired surrogate');
+  return !splitsSurrogatePair(name) || to.refuse('a name contains an unpaired surrogate');
 }
 
 function appendName(to: Writer, name: string): boolean {
@@ -374,16 +374,16 @@ function corrupt(problem: string): { readonly ok: false; readonly refusal: Refus
 
 /** The offset of the payload's numeric section, or NaN if the list counts lie beyond the buffer. */
 function numbersAt(bytes: Uint8Array, start: number): number {
-  const [flags, more] = [bytes[start + 6]!, bytes[start + 7]!];
-  const end = start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_BYTES[more]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
-  if ((more & HAS_LISTS) === 0) return end;
-  const lists = listsAt(start, flags, more);
+  const [flags, moreFlags] = [bytes[start + 6]!, bytes[start + 7]!];
+  const end = start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags]! + MORE_FLAG_BYTES[moreFlags]! + (u16(bytes, start + 4) === 0 ? 4 : 0);
+  if ((moreFlags & HAS_LISTS) === 0) return end;
+  const lists = listsAt(start, flags, moreFlags);
   return end + 2 * (bytes[lists]! + bytes[lists + 1]!);
 }
 
 /** The offset of the two list counts. */
-function listsAt(start: number, flags: number, more: number): number {
-  return start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! + MORE_BYTES[more & ~HAS_LISTS]!;
+function listsAt(start: number, flags: number, moreFlags: number): number {
+  return start + MESSAGE_BYTES_MIN + FLAG_BYTES[flags & (HAS_CAUSE | HAS_KEY)]! + MORE_FLAG_BYTES[moreFlags & ~HAS_LISTS]!;
 }
 
 const IDS_BYTES = 96;
@@ -399,15 +399,15 @@ for (let i = 0; i < 256; i++) {
 function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope | string {
   const number = u16(bytes, start + 4);
   const flags = bytes[start + 6]!;
-  const more = bytes[start + 7]!;
+  const moreFlags = bytes[start + 7]!;
   const hasCause = (flags & HAS_CAUSE) !== 0;
-  const hasCorrelation = (more & HAS_CORRELATION) !== 0;
+  const hasCorrelation = (moreFlags & HAS_CORRELATION) !== 0;
   const hasCoordination = (flags & HAS_COORDINATION) !== 0;
   const entry = table.at(number);
   if (number !== 0 && entry === undefined) return `its contract number ${number} was not negotiated`;
-  const lists = listsAt(start, flags, more);
-  const approvals = (more & HAS_LISTS) === 0 ? 0 : bytes[lists]!;
-  const requires = (more & HAS_LISTS) === 0 ? 0 : bytes[lists + 1]!;
+  const lists = listsAt(start, flags, moreFlags);
+  const approvals = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists]!;
+  const requires = (moreFlags & HAS_LISTS) === 0 ? 0 : bytes[lists + 1]!;
   if (!hasCoordination && requires > 0) return 'it requires capabilities but has no coordination';
   if (approvals > LIST_MAX || requires > LIST_MAX) return `a list is longer than ${LIST_MAX}`;
   const names = numbersAt(bytes, start) + u32(bytes, start + 10);
@@ -426,7 +426,7 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   } catch {
     return 'its names are not UTF-8';
   }
-  const from = new Names(text, 2 * ids, text.length !== 2 * ids + length);
+  const from = new NameReader(text, 2 * ids, text.length !== 2 * ids + length);
   const id = text.substring(0, 32) as Id;
   const source = from.next(u16(bytes, start + 26));
   const subject = from.next(u16(bytes, start + 28));
@@ -437,16 +437,16 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   const audience = shared === 0 ? rest : source.substring(0, shared) + rest;
   if (audience.length > NAME_UNITS_MAX) return `its audience is longer than ${NAME_UNITS_MAX} characters`;
   let at = start + ID_AT + ids;
-  const counted = (bit: number): number => ((more & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6));
-  const named = (isThere: boolean): string => (isThere ? from.next(u16(bytes, (at += 2) - 2)) : '');
-  const [sequence, haltEpoch, dependsOn] = [counted(HAS_SEQUENCE), counted(HAS_HALT_EPOCH), counted(HAS_DEPENDENCY)];
-  const key = named((flags & HAS_KEY) !== 0);
-  const keyId = named((more & HAS_KEY_ID) !== 0);
-  const session = named((more & HAS_SESSION) !== 0);
-  const traceparent = named((more & HAS_TRACE) !== 0);
-  if ((more & HAS_LISTS) !== 0) at += 2;
+  const readCounter = (bit: number): number => ((moreFlags & bit) === 0 ? 0 : u48(bytes, (at += 6) - 6));
+  const readName = (isPresent: boolean): string => (isPresent ? from.next(u16(bytes, (at += 2) - 2)) : '');
+  const [sequence, haltEpoch, dependsOn] = [readCounter(HAS_SEQUENCE), readCounter(HAS_HALT_EPOCH), readCounter(HAS_DEPENDENCY)];
+  const key = readName((flags & HAS_KEY) !== 0);
+  const keyId = readName((moreFlags & HAS_KEY_ID) !== 0);
+  const session = readName((moreFlags & HAS_SESSION) !== 0);
+  const traceparent = readName((moreFlags & HAS_TRACE) !== 0);
+  if ((moreFlags & HAS_LISTS) !== 0) at += 2;
   const approved: string[] = [];
-  for (let i = 0; i < approvals; i++) approved.push(named(true));
+  for (let i = 0; i < approvals; i++) approved.push(readName(true));
   let coordination: Coordination | null = null;
   if (hasCoordination) {
     coordination = readCoordination(bytes, at, requires, from);
@@ -457,10 +457,10 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   if ((flags & HAS_PLACE) !== 0) {
     const epoch = u48(bytes, at);
     at += 6;
-    place = { host: named(true), epoch };
+    place = { host: readName(true), epoch };
   }
-  const type = entry === undefined ? named(true) : entry.contract.type;
-  const dataschema = entry === undefined ? named(true) : entry.contract.hash;
+  const type = entry === undefined ? readName(true) : entry.contract.type;
+  const dataschema = entry === undefined ? readName(true) : entry.contract.hash;
   if (!from.isDone) return 'its names do not have their declared lengths';
   return {
     id,
@@ -489,9 +489,9 @@ function readHead(bytes: Uint8Array, start: number, table: WireTable): Envelope 
   };
 }
 
-function readCoordination(bytes: Uint8Array, at: number, requires: number, from: Names): Coordination | null {
+function readCoordination(bytes: Uint8Array, at: number, requires: number, from: NameReader): Coordination | null {
   const confidence = u16(bytes, at + 30);
-  const verb = VERBS[bytes[at + 32]!];
+  const verb = COMMANDS[bytes[at + 32]!];
   const expectation = TRINARIES[bytes[at + 33]!];
   if (confidence > 1000 || verb === undefined || expectation === undefined) return null;
   const names: string[] = [];
@@ -510,7 +510,7 @@ function readCoordination(bytes: Uint8Array, at: number, requires: number, from:
 }
 
 /** Slices consecutive names out of their concatenated text. */
-class Names {
+class NameReader {
   readonly #text: string;
   /** True if the text has non-ASCII characters. Only then can a name end inside a surrogate pair. */
   readonly #wide: boolean;
@@ -527,7 +527,7 @@ class Names {
     if (length === 0) return '';
     const name = this.#text.substring(this.#at, this.#at + length);
     this.#at += length;
-    if (length > NAME_UNITS_MAX || (this.#wide && endsInHalf(name))) this.#broken = true;
+    if (length > NAME_UNITS_MAX || (this.#wide && splitsSurrogatePair(name))) this.#broken = true;
     return name;
   }
 

@@ -4,11 +4,11 @@
  */
 import { getField, type Id, type Millis, type Priority, sha256Hex, sortedJson } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
-import { foreignOf } from './foreign-event.ts';
+import { recoverForeignEvent } from './foreign-event.ts';
 
 export type Routing = 'direct' | 'broadcast' | 'scatter-gather' | 'pipeline';
 /** The kind of step that a coordinated mesh message asks for. */
-export type Verb = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
+export type Command = 'observe' | 'orient' | 'decide' | 'act' | 'record' | 'sync';
 /** An agent's state in a coordinated mesh operation. */
 export type Trinary = 'ready' | 'conflict' | 'transit';
 
@@ -21,7 +21,7 @@ export interface Coordination {
   readonly window: Millis;
   readonly payloadWeight: number;
   readonly requires: readonly string[];
-  readonly verb: Verb;
+  readonly verb: Command;
   readonly lead: Millis;
   readonly expectedProcessing: Millis;
   /** In thousandths, because a signed envelope may contain only integers. */
@@ -77,67 +77,67 @@ export interface Envelope<T = unknown> {
 }
 
 /** The fields for `makeEnvelope`. Those that are optional have defaults. */
-export type Spoken<T> = Pick<Envelope<T>, 'id' | 'source' | 'time' | 'subject' | 'audience'> & Partial<Envelope<T>>;
+export type EnvelopeFields<T> = Pick<Envelope<T>, 'id' | 'source' | 'time' | 'subject' | 'audience'> & Partial<Envelope<T>>;
 
 /**
  * Builds an envelope. By default it is routed directly, has priority 1 and the contract's longest TTL, and uses its id as
  * idempotency key. Fields are assigned in a fixed order so that all envelopes, including those that the host builds, share one
  * hidden class in V8.
  */
-export function makeEnvelope<T>(contract: Contract<T>, data: T, spoken: Spoken<T>): Envelope<T> {
-  const { id } = spoken;
+export function makeEnvelope<T>(contract: Contract<T>, data: T, fields: EnvelopeFields<T>): Envelope<T> {
+  const { id } = fields;
   return {
-    type: spoken.type ?? contract.type,
-    dataschema: spoken.dataschema ?? contract.hash,
-    data: spoken.data === undefined ? data : spoken.data,
-    correlation: spoken.correlation ?? id,
-    causation: spoken.causation ?? null,
-    idempotencyKey: spoken.idempotencyKey ?? id,
-    ttl: spoken.ttl ?? contract.ttlMax,
-    priority: spoken.priority ?? 1,
-    place: spoken.place ?? null,
-    routing: spoken.routing ?? 'direct',
-    keyId: spoken.keyId ?? '',
-    session: spoken.session ?? '',
-    sequence: spoken.sequence ?? 0,
-    haltEpoch: spoken.haltEpoch ?? 0,
-    approvals: spoken.approvals ?? [],
-    traceparent: spoken.traceparent ?? '',
-    coordination: spoken.coordination ?? null,
-    dependsOn: spoken.dependsOn ?? 0,
+    type: fields.type ?? contract.type,
+    dataschema: fields.dataschema ?? contract.hash,
+    data: fields.data === undefined ? data : fields.data,
+    correlation: fields.correlation ?? id,
+    causation: fields.causation ?? null,
+    idempotencyKey: fields.idempotencyKey ?? id,
+    ttl: fields.ttl ?? contract.ttlMax,
+    priority: fields.priority ?? 1,
+    place: fields.place ?? null,
+    routing: fields.routing ?? 'direct',
+    keyId: fields.keyId ?? '',
+    session: fields.session ?? '',
+    sequence: fields.sequence ?? 0,
+    haltEpoch: fields.haltEpoch ?? 0,
+    approvals: fields.approvals ?? [],
+    traceparent: fields.traceparent ?? '',
+    coordination: fields.coordination ?? null,
+    dependsOn: fields.dependsOn ?? 0,
     id,
-    source: spoken.source,
-    time: spoken.time,
-    subject: spoken.subject,
-    audience: spoken.audience,
+    source: fields.source,
+    time: fields.time,
+    subject: fields.subject,
+    audience: fields.audience,
   };
 }
 
-export const DEED_CHARS_MAX = 1024;
+export const IDENTITY_KEY_CHARS_MAX = 1024;
 
 /**
  * The key by which a message is deduplicated: a JSON array of its type, sender, audience and idempotency key. If the sender gave
  * no key, the payload field that the contract names is used. In a pipeline any member of a pool may forward an item, so the
  * correlation id replaces the sender. A key of more than 1,024 characters is replaced by its hash.
  */
-export function deedOf({ idempotency }: Pick<Contract, 'idempotency'>, envelope: Envelope): string {
+export function messageIdentityKey({ idempotency }: Pick<Contract, 'idempotency'>, envelope: Envelope): string {
   const { id, type, source, audience, idempotencyKey, data, routing, correlation } = envelope;
-  const by = routing === 'pipeline' && correlation !== id ? correlation : source;
-  const field = idempotency === 'id' || hasKey(envelope) ? undefined : getField(data, idempotency);
-  const named = [type, by, audience, field ?? idempotencyKey];
-  const deed = typeof field === 'object' ? sortedJson(named) : JSON.stringify(named);
-  return deed.length <= DEED_CHARS_MAX ? deed : `["${sha256Hex(deed)}"]`;
+  const sender = routing === 'pipeline' && correlation !== id ? correlation : source;
+  const field = idempotency === 'id' || hasExplicitKey(envelope) ? undefined : getField(data, idempotency);
+  const parts = [type, sender, audience, field ?? idempotencyKey];
+  const key = typeof field === 'object' ? sortedJson(parts) : JSON.stringify(parts);
+  return key.length <= IDENTITY_KEY_CHARS_MAX ? key : `["${sha256Hex(key)}"]`;
 }
 
 /**
  * Whether the sender set an idempotency key. For a foreign CloudEvent that field only encodes the event's id, so it does not
  * count.
  */
-function hasKey(envelope: Envelope): boolean {
-  return envelope.idempotencyKey !== envelope.id && foreignOf(envelope) === null;
+function hasExplicitKey(envelope: Envelope): boolean {
+  return envelope.idempotencyKey !== envelope.id && recoverForeignEvent(envelope) === null;
 }
 
 /** The address to which the bus delivers the message. */
-export function addressOf({ audience, place }: Pick<Envelope, 'audience' | 'place'>): string {
+export function deliveryAddress({ audience, place }: Pick<Envelope, 'audience' | 'place'>): string {
   return place === null ? audience : place.host;
 }

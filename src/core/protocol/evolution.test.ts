@@ -2,7 +2,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import { Compile } from 'typebox/schema';
 import { describe, expect, it } from 'vitest';
 import { Projector } from './contract-projection.ts';
-import { type Answer, type Bump, compareEditions, type Evolution } from './evolution.ts';
+import { type CompatibilityAnswer, type Bump, compareVersions, type Evolution } from './evolution.ts';
 import { bundle } from './json-schema.ts';
 
 type Says = 'yes' | 'no' | 'unsure';
@@ -565,7 +565,7 @@ const FAMILIES: readonly Case[] = BOUNDS.flatMap(([low, high, rest]) =>
 );
 
 /** A counter-example counts only when both compiled checkers say so. */
-function verified(answer: Answer, writer: unknown, reader: unknown, live: boolean): void {
+function verified(answer: CompatibilityAnswer, writer: unknown, reader: unknown, live: boolean): void {
   if (answer.answer !== 'no') return;
   const reads = Compile(reader as object);
   const seen = live ? new Projector(bundle(reader)).project(answer.counterExample).value : answer.counterExample;
@@ -575,7 +575,7 @@ function verified(answer: Answer, writer: unknown, reader: unknown, live: boolea
 }
 
 function check(before: unknown, after: unknown): Evolution {
-  const evolution = compareEditions({ schema: before }, { schema: after });
+  const evolution = compareVersions({ schema: before }, { schema: after });
   verified(evolution.strict.backward, before, after, false);
   verified(evolution.strict.forward, after, before, false);
   verified(evolution.live.backward, before, after, true);
@@ -604,12 +604,12 @@ describe('the evolution checker', () => {
     let [deep, wide]: [object, object] = [int, {}];
     for (let i = 0; i < 20_000; i++) deep = { items: deep };
     for (let i = 0; i < 40; i++) wide = { allOf: [wide, { anyOf: [{ minimum: i }, { required: [`r${i}`] }] }] };
-    expect(compareEditions({ schema: deep }, { schema: int }).strict.backward).toMatchObject({
+    expect(compareVersions({ schema: deep }, { schema: int }).strict.backward).toMatchObject({
       answer: 'unsure',
       rule: expect.stringContaining('nested deeper'),
     });
-    expect(compareEditions({ schema: wide }, { schema: { ...wide, title: 'a' } }).bump).toBe('patch');
-    expect(compareEditions({ schema: wide }, { schema: { not: wide } }).bump).toBe('major');
+    expect(compareVersions({ schema: wide }, { schema: { ...wide, title: 'a' } }).bump).toBe('patch');
+    expect(compareVersions({ schema: wide }, { schema: { not: wide } }).bump).toBe('major');
   });
 
   it('names the place and the rule, and gives the smallest document that shows it', () => {
@@ -641,7 +641,7 @@ describe('the terms of a contract in its evolution', () => {
     [{ p95: 10 }, { p95: 20 }, 'minor'],
     [{ p95: 10 }, {}, 'none'],
   ] as const)('weigh as they bind: %j to %j is %s', (before, after, bump) => {
-    const said = compareEditions({ schema, terms: before }, { schema, terms: after });
+    const said = compareVersions({ schema, terms: before }, { schema, terms: after });
     expect([said.bump, said.live.full]).toEqual([bump, bump !== 'major']);
   });
 });
@@ -657,7 +657,7 @@ describe('verdicts beside another checker', () => {
         /format|not regular|older form|another document|dynamic|itself|is none|no schema|__proto__|anchor/.test(change)
       )
         continue;
-      const { strict } = compareEditions({ schema: before }, { schema: after });
+      const { strict } = compareVersions({ schema: before }, { schema: after });
       if (strict.backward.answer !== 'no') continue;
       const document = strict.backward.counterExample;
       expect([ajv.validate(before as object, document), ajv.validate(after as object, document)], change).toEqual([true, false]);

@@ -7,21 +7,21 @@
  * fields that it does not know, and determines the bump.
  */
 import { sortedJson } from '../kernel/index.ts';
-import { type ContractTerms, meaningOf } from './contract.ts';
-import { isProjectable, opened, Projector } from './contract-projection.ts';
+import { type ContractTerms, normalizeSchema } from './contract.ts';
+import { isProjectable, openClosedObjects, Projector } from './contract-projection.ts';
 import { Effort, type Part, Undecided } from './evolution/clauses.ts';
 import { Inclusion, type NotShown } from './evolution/inclusion.ts';
 import { FEW, MANY, Samples } from './evolution/samples.ts';
 import { bundle, type Bundle, isSchemaObject } from './json-schema.ts';
-import { type Checker, checking } from './schema.ts';
+import { type Checker, validatorLibrary } from './schema.ts';
 
 /** One side of a comparison: a schema with whichever of the contract's options are known. */
-export interface Edition {
+export interface Version {
   readonly schema: unknown;
   readonly terms?: Partial<ContractTerms>;
 }
 
-export type Answer =
+export type CompatibilityAnswer =
   | { readonly answer: 'yes' }
   | {
       readonly answer: 'no';
@@ -36,11 +36,11 @@ export type Answer =
     }
   | { readonly answer: 'unsure'; readonly path: string; readonly rule: string };
 
-export interface Reading {
+export interface Compatibility {
   /** Whether new consumers can read every old document. */
-  readonly backward: Answer;
+  readonly backward: CompatibilityAnswer;
   /** Whether old consumers can read every new document. */
-  readonly forward: Answer;
+  readonly forward: CompatibilityAnswer;
   /** True if both are `yes`. */
   readonly full: boolean;
 }
@@ -48,8 +48,8 @@ export interface Reading {
 export type Bump = 'none' | 'patch' | 'minor' | 'major';
 
 export interface Evolution {
-  readonly strict: Reading;
-  readonly live: Reading;
+  readonly strict: Compatibility;
+  readonly live: Compatibility;
   /**
    * `none`: identical. `patch`: the same documents are valid. `minor`: old and new hosts interoperate. `major`: a new vN is
    * needed.
@@ -63,27 +63,27 @@ export interface Evolution {
 const EFFORT_MAX = 60_000;
 const SHRINK_MAX = 400;
 
-export function compareEditions(before: Edition, after: Edition): Evolution {
-  const [old, now] = [new Side(before.schema), new Side(after.schema)];
+export function compareVersions(before: Version, after: Version): Evolution {
+  const [old, current] = [new CompiledSchema(before.schema), new CompiledSchema(after.schema)];
   const terms = compareTerms(before.terms ?? {}, after.terms ?? {});
-  const strict = reading(old, now, 'strict');
-  const live = withTerms(reading(old, now, 'live'), terms);
-  const same = strict.full && plainText(before.schema) === plainText(after.schema) && terms.length === 0;
-  const least = terms.reduce<Bump>((most, { bump }) => (RANK[bump] > RANK[most] ? bump : most), 'patch');
-  const bump: Bump = same ? 'none' : !live.full ? 'major' : strict.full ? least : least === 'major' ? 'major' : 'minor';
+  const strict = checkBothDirections(old, current, 'strict');
+  const live = withTerms(checkBothDirections(old, current, 'live'), terms);
+  const same = strict.full && schemaText(before.schema) === schemaText(after.schema) && terms.length === 0;
+  const termsBump = terms.reduce<Bump>((most, { bump }) => (RANK[bump] > RANK[most] ? bump : most), 'patch');
+  const bump: Bump = same ? 'none' : !live.full ? 'major' : strict.full ? termsBump : termsBump === 'major' ? 'major' : 'minor';
   return { strict, live, bump, terms };
 }
 
 const RANK: Readonly<Record<Bump, number>> = { none: 0, patch: 1, minor: 2, major: 3 };
 
-function reading(old: Side, now: Side, as: 'strict' | 'live'): Reading {
-  const backward = included(old, now, as);
-  const forward = included(now, old, as);
+function checkBothDirections(old: CompiledSchema, current: CompiledSchema, as: 'strict' | 'live'): Compatibility {
+  const backward = checkInclusion(old, current, as);
+  const forward = checkInclusion(current, old, as);
   return { backward, forward, full: backward.answer === 'yes' && forward.answer === 'yes' };
 }
 
 /** One of the compared schemas, with its compiled validator and projector. */
-class Side {
+class CompiledSchema {
   readonly schema: unknown;
   readonly of: Bundle;
   readonly projector: Projector;
@@ -96,9 +96,9 @@ class Side {
     this.of = bundle(schema);
     this.projector = new Projector(this.of);
     let malformed = this.of.malformed;
-    let compiled = checking().Compile({});
+    let compiled = validatorLibrary().Compile({});
     try {
-      if (malformed === null) compiled = checking().Compile(schema as object);
+      if (malformed === null) compiled = validatorLibrary().Compile(schema as object);
     } catch (error) {
       malformed = (error as Error).message; // for example, an invalid regular expression
     }
@@ -106,46 +106,46 @@ class Side {
     this.#compiled = compiled;
   }
 
-  writes(document: unknown): boolean {
+  canWrite(document: unknown): boolean {
     return this.#compiled.Check(document);
   }
 
-  reads(document: unknown, as: 'strict' | 'live'): boolean {
+  canRead(document: unknown, as: 'strict' | 'live'): boolean {
     return this.#compiled.Check(document) || (as === 'live' && this.#compiled.Check(this.projector.project(document).value));
   }
 
   explain(document: unknown, as: 'strict' | 'live'): { readonly path: string; readonly rule: string } {
-    const said = as === 'live' ? this.projector.project(document).value : document;
-    const [first] = this.#compiled.Errors(said)[1];
+    const received = as === 'live' ? this.projector.project(document).value : document;
+    const [first] = this.#compiled.Errors(received)[1];
     const rule = first?.message === 'schema is false' ? 'is not allowed by the schema' : (first?.message ?? 'is rejected');
     return { path: first?.instancePath || '/', rule };
   }
 }
 
 /** Whether a consumer with the schema `to` accepts everything that a producer with the schema `from` may send. */
-function included(from: Side, to: Side, as: 'strict' | 'live'): Answer {
+function checkInclusion(from: CompiledSchema, to: CompiledSchema, as: 'strict' | 'live'): CompatibilityAnswer {
   const malformed = from.malformed ?? to.malformed;
   if (malformed !== null) return { answer: 'unsure', path: '/', rule: malformed };
-  if (plainText(meaningOf(from.schema)) === plainText(meaningOf(to.schema))) return { answer: 'yes' };
-  if (isMisread(from.schema) || isMisread(to.schema))
+  if (schemaText(normalizeSchema(from.schema)) === schemaText(normalizeSchema(to.schema))) return { answer: 'yes' };
+  if (hasUntypedUnevaluated(from.schema) || hasUntypedUnevaluated(to.schema))
     return { answer: 'unsure', path: '/', rule: 'unevaluatedProperties can only be compared together with `type: object`' };
   const trouble = [...from.of.trouble, ...to.of.trouble];
-  let not: NotShown | null = { path: '', rule: trouble[0] ?? '' };
+  let unproven: NotShown | null = { path: '', rule: trouble[0] ?? '' };
   const part = (of: Bundle): Part[] => [{ schema: of.root, of }];
   if (trouble.length === 0) {
-    not = prove(part(from.of), part(to.of));
+    unproven = prove(part(from.of), part(to.of));
     // If projection only drops unknown properties, the consumer accepts exactly what its schema accepts with closed objects
     // opened.
-    if (not !== null && as === 'live' && isProjectable(to.of)) {
-      const live = prove(part(from.of), part(opened(to.of)));
-      not = live;
+    if (unproven !== null && as === 'live' && isProjectable(to.of)) {
+      const live = prove(part(from.of), part(openClosedObjects(to.of)));
+      unproven = live;
     }
-    if (not === null) return { answer: 'yes' };
+    if (unproven === null) return { answer: 'yes' };
   }
-  const refuted = (document: unknown): boolean => from.writes(document) && !to.reads(document, as);
-  const found = search(part(from.of), part(to.of), refuted);
-  if (found === null) return { answer: 'unsure', path: not.path || '/', rule: not.rule };
-  const counterExample = shrink(found.document, refuted);
+  const isCounterExample = (document: unknown): boolean => from.canWrite(document) && !to.canRead(document, as);
+  const found = search(part(from.of), part(to.of), isCounterExample);
+  if (found === null) return { answer: 'unsure', path: unproven.path || '/', rule: unproven.rule };
+  const counterExample = shrink(found.document, isCounterExample);
   return { answer: 'no', ...to.explain(counterExample, as), counterExample };
 }
 
@@ -153,9 +153,9 @@ function included(from: Side, to: Side, as: 'strict' | 'live'): Answer {
  * Whether the schema has `unevaluatedProperties` without `type: object`. The compiled validators wrongly apply that keyword to
  * arrays too, so their rejections would not be valid counterexamples.
  */
-function isMisread(schema: unknown): boolean {
+function hasUntypedUnevaluated(schema: unknown): boolean {
   let found = false;
-  JSON.stringify(schema, function look(this: { readonly type?: unknown }, key: string, value: unknown) {
+  JSON.stringify(schema, function replacer(this: { readonly type?: unknown }, key: string, value: unknown) {
     found ||= key === 'unevaluatedProperties' && this.type !== 'object';
     return value;
   });
@@ -164,7 +164,7 @@ function isMisread(schema: unknown): boolean {
 
 function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null {
   try {
-    return new Inclusion(new Effort(EFFORT_MAX)).show(inner, outer);
+    return new Inclusion(new Effort(EFFORT_MAX)).prove(inner, outer);
   } catch (error) {
     if (error instanceof Undecided) return { path: '', rule: error.message };
     if (error instanceof RangeError) return { path: '', rule: 'too many nested alternatives' };
@@ -175,10 +175,10 @@ function prove(inner: readonly Part[], outer: readonly Part[]): NotShown | null 
 function search(
   inner: readonly Part[],
   outer: readonly Part[],
-  refuted: (document: unknown) => boolean,
+  isCounterExample: (document: unknown) => boolean,
 ): { readonly document: unknown } | null {
   for (const size of [FEW, MANY]) {
-    const document = new Samples(new Effort(EFFORT_MAX), size).documents(inner, outer).find(refuted);
+    const document = new Samples(new Effort(EFFORT_MAX), size).documents(inner, outer).find(isCounterExample);
     if (document !== undefined) return { document };
   }
   return null;
@@ -186,17 +186,17 @@ function search(
 
 /** Generates up to `max` valid documents near the schema's boundaries. The result is empty if none was found. */
 export function sampleDocuments(schema: unknown, max: number): readonly unknown[] {
-  const side = new Side(schema);
+  const side = new CompiledSchema(schema);
   const part: Part[] = [{ schema: side.of.root, of: side.of }];
   if (side.malformed !== null) return [];
   return new Samples(new Effort(EFFORT_MAX), FEW)
     .documents(part, part)
-    .filter((document) => side.writes(document))
+    .filter((document) => side.canWrite(document))
     .slice(0, max);
 }
 
 /** Shrinks a counterexample by removing one property or item at a time. */
-function shrink(document: unknown, refuted: (document: unknown) => boolean): unknown {
+function shrink(document: unknown, isCounterExample: (document: unknown) => boolean): unknown {
   let best = document;
   let tries = 0;
   const smaller = (value: unknown): unknown[] => {
@@ -217,7 +217,7 @@ function shrink(document: unknown, refuted: (document: unknown) => boolean): unk
       .slice(0, SHRINK_MAX)
       .find((each) => {
         tries += 1;
-        return tries <= SHRINK_MAX && refuted(each);
+        return tries <= SHRINK_MAX && isCounterExample(each);
       });
     if (next === undefined) return best;
     best = next;
@@ -243,19 +243,19 @@ const TERM_RULES: { readonly [K in keyof ContractTerms]: readonly [bump: Bump, w
 };
 
 /** Compares the options that both sides specify. */
-function compareTerms(old: Partial<ContractTerms>, now: Partial<ContractTerms>): TermChange[] {
+function compareTerms(old: Partial<ContractTerms>, current: Partial<ContractTerms>): TermChange[] {
   return (Object.keys(TERM_RULES) as (keyof ContractTerms)[]).flatMap((term) => {
-    if (term === 'minor' || old[term] === undefined || now[term] === undefined || old[term] === now[term]) return [];
+    if (term === 'minor' || old[term] === undefined || current[term] === undefined || old[term] === current[term]) return [];
     const [bump, why] = TERM_RULES[term];
-    return [{ term, bump, why: `${term} ${String(old[term])} -> ${String(now[term])}: ${why}` }];
+    return [{ term, bump, why: `${term} ${String(old[term])} -> ${String(current[term])}: ${why}` }];
   });
 }
 
-function withTerms(live: Reading, terms: readonly TermChange[]): Reading {
+function withTerms(live: Compatibility, terms: readonly TermChange[]): Compatibility {
   const breaking = terms.find(({ bump }) => bump === 'major');
   if (breaking === undefined) return live;
-  const no: Answer = { answer: 'no', path: `terms/${breaking.term}`, rule: breaking.why, counterExample: null };
-  const or = (answer: Answer): Answer => (answer.answer === 'yes' ? no : answer);
+  const no: CompatibilityAnswer = { answer: 'no', path: `terms/${breaking.term}`, rule: breaking.why, counterExample: null };
+  const or = (answer: CompatibilityAnswer): CompatibilityAnswer => (answer.answer === 'yes' ? no : answer);
   return { backward: or(live.backward), forward: or(live.forward), full: false };
 }
 
@@ -263,6 +263,6 @@ function withTerms(live: Reading, terms: readonly TermChange[]): Reading {
  * A text that is equal for equal schemas. Canonical JSON is not used, because it rejects the fractions that user schemas may
  * contain.
  */
-function plainText(schema: unknown): string {
+function schemaText(schema: unknown): string {
   return sortedJson(schema ?? true);
 }

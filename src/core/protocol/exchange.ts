@@ -13,7 +13,7 @@
  * A slow group member is first warned, then demoted to pulling its messages in batches, and finally removed from its groups.
  */
 import { assert, Lanes, type Millis, type Priority } from '../kernel/index.ts';
-import { addressOf, type Envelope } from './envelope.ts';
+import { deliveryAddress, type Envelope } from './envelope.ts';
 import type { Refusal } from './refusal.ts';
 import { parseSubject } from './subject.ts';
 
@@ -89,7 +89,7 @@ export class Exchange {
   #ready: Queue[] = [];
   #waiting = 0;
   #earliest = Number.POSITIVE_INFINITY;
-  #unheard = 0;
+  #sentWithoutMembers = 0;
   #delivering = false;
 
   constructor(options: ExchangeOptions) {
@@ -113,15 +113,15 @@ export class Exchange {
 
   /** The number of messages that were sent to a group or topic without members. */
   get unheard(): number {
-    return this.#unheard;
+    return this.#sentWithoutMembers;
   }
 
   send(envelope: Envelope): void {
-    const queue = this.#queueOf(addressOf(envelope));
+    const queue = this.#ensureQueue(deliveryAddress(envelope));
     if (queue === null) return this.#refuseAddress(envelope);
-    if (queue.kind !== 'fan') return this.#file(queue, envelope);
-    for (const target of this.#heardBy(queue)) {
-      if (target === queue) this.#file(queue, envelope);
+    if (queue.kind !== 'fan') return this.#enqueue(queue, envelope);
+    for (const target of this.#fanOutTargets(queue)) {
+      if (target === queue) this.#enqueue(queue, envelope);
       else this.#copy(target, envelope);
     }
   }
@@ -131,16 +131,16 @@ export class Exchange {
    * itself.
    */
   targets(audience: string): readonly string[] {
-    const queue = this.#queueOf(audience);
+    const queue = this.#ensureQueue(audience);
     if (queue === null || queue.kind !== 'fan') return [audience];
-    return this.#heardBy(queue).map(({ address }) => address);
+    return this.#fanOutTargets(queue).map(({ address }) => address);
   }
 
   /** Queues a message that a transport has delivered for one of its `targets`. */
   arrive(address: string, envelope: Envelope): void {
-    const queue = this.#queueOf(address);
+    const queue = this.#ensureQueue(address);
     if (queue === null) return this.#refuseAddress(envelope);
-    if (address === addressOf(envelope)) this.#file(queue, envelope);
+    if (address === deliveryAddress(envelope)) this.#enqueue(queue, envelope);
     else this.#copy(queue, envelope);
   }
 
@@ -149,11 +149,11 @@ export class Exchange {
     const queue = this.#queues.get(audience);
     if (queue === undefined) return 0;
     if (queue.kind !== 'fan') return queue.lanes.size;
-    return this.#targetsOf(queue).reduce((most, target) => Math.max(most, target.lanes.size), 0);
+    return this.#memberQueues(queue).reduce((most, target) => Math.max(most, target.lanes.size), 0);
   }
 
   attach(address: string, receive: Receive): void {
-    const queue = this.#queueOf(address);
+    const queue = this.#ensureQueue(address);
     assert(queue, `cannot attach ${address}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; detach some first`);
     assert(queue.receive === null, `${address} already has a receiver on this bus`);
     queue.receive = receive;
@@ -164,7 +164,7 @@ export class Exchange {
     const queue = this.#queues.get(address);
     if (queue === undefined) return;
     queue.receive = null;
-    this.#drop(queue);
+    this.#removeIfUnused(queue);
   }
 
   /** Resumes delivery to a receiver that has space again. A demoted receiver gets one more batch. */
@@ -176,8 +176,8 @@ export class Exchange {
   /**
    * Removes and returns the queued messages of this address that match the predicate. Must not be called from inside a receiver.
    */
-  withdraw(address: string, isMeant: (envelope: Envelope) => boolean): readonly Envelope[] {
-    const withdrawn = this.#queues.get(address)?.lanes.remove(isMeant) ?? [];
+  withdraw(address: string, predicate: (envelope: Envelope) => boolean): readonly Envelope[] {
+    const withdrawn = this.#queues.get(address)?.lanes.remove(predicate) ?? [];
     this.#waiting -= withdrawn.length;
     return withdrawn;
   }
@@ -185,7 +185,7 @@ export class Exchange {
   /** Adds an address to a group, a topic, a topic bucket or a pool. Joining again has no effect. */
   join(address: string, to: string): void {
     assertJoinable(address, to);
-    const [queue, target] = [this.#queueOf(address), this.#queueOf(to)];
+    const [queue, target] = [this.#ensureQueue(address), this.#ensureQueue(to)];
     assert(
       queue && target,
       `${address} cannot join ${to}: the bus has reached its limit of ${ADDRESSES_MAX} addresses; leave some groups first`,
@@ -193,15 +193,15 @@ export class Exchange {
     if (queue.memberOf.has(target)) return;
     queue.memberOf.add(target);
     target.members = [...target.members, queue];
-    this.#wake(target);
+    this.#markReady(target);
   }
 
   leave(address: string, from: string): void {
     const [queue, target] = [this.#queues.get(address), this.#queues.get(from)];
     if (queue === undefined || target === undefined || !queue.memberOf.delete(target)) return;
     target.members = target.members.filter((member) => member !== queue);
-    this.#drop(target);
-    this.#drop(queue);
+    this.#removeIfUnused(target);
+    this.#removeIfUnused(queue);
   }
 
   /** Offers the ready messages, at most 256 for each address. Messages sent during the call wait for the next turn. */
@@ -220,8 +220,8 @@ export class Exchange {
       this.#delivering = false;
       for (const queue of turn) {
         queue.listed = false;
-        this.#wake(queue); // even if a receiver threw, so that the other queues are not stranded
-        this.#drop(queue);
+        this.#markReady(queue); // even if a receiver threw, so that the other queues are not stranded
+        this.#removeIfUnused(queue);
       }
     }
   }
@@ -232,7 +232,7 @@ export class Exchange {
     for (const queue of this.#queues.values()) {
       if (queue.lanes.size === 0) continue;
       const expired = queue.lanes.remove((envelope) => {
-        const expiry = expiryOf(envelope);
+        const expiry = expiresAt(envelope);
         if (expiry < now) return true;
         if (expiry < this.#earliest) this.#earliest = expiry;
         return false;
@@ -241,16 +241,16 @@ export class Exchange {
       for (const envelope of expired) this.#expire(queue, envelope, now);
       if (expired.length === 0) continue;
       this.#recover(queue);
-      this.#wake(queue);
-      this.#drop(queue);
+      this.#markReady(queue);
+      this.#removeIfUnused(queue);
     }
   }
 
   #deliverQueue(queue: Queue, now: Millis): void {
     while (queue.budget > 0 && queue.receive !== null) {
-      const envelope = queue.lanes.peek(reach(queue));
+      const envelope = queue.lanes.peek(deliverableLane(queue));
       if (envelope === undefined) break;
-      if (expiryOf(envelope) < now) {
+      if (expiresAt(envelope) < now) {
         this.#take(queue, envelope.priority);
         this.#expire(queue, envelope, now);
       } else if (queue.receive(envelope, queue.grade === 'demoted')) {
@@ -269,7 +269,7 @@ export class Exchange {
       const envelope = pool.lanes.peek();
       if (envelope === undefined) return;
       pool.budget -= 1;
-      if (expiryOf(envelope) < now) {
+      if (expiresAt(envelope) < now) {
         this.#take(pool, envelope.priority);
         this.#expire(pool, envelope, now);
       } else if (this.#offer(pool, envelope)) {
@@ -286,7 +286,7 @@ export class Exchange {
     for (let i = 0; i < members.length; i++) {
       const at = (pool.next + i) % members.length;
       const member = members[at]!;
-      if (member.receive === null || reach(member) < envelope.priority || !member.memberOf.has(pool)) continue;
+      if (member.receive === null || deliverableLane(member) < envelope.priority || !member.memberOf.has(pool)) continue;
       if (member.receive(envelope, member.grade === 'demoted')) {
         member.pulls -= 1;
         pool.next = at + 1;
@@ -297,7 +297,7 @@ export class Exchange {
     return false;
   }
 
-  #file(queue: Queue, envelope: Envelope): void {
+  #enqueue(queue: Queue, envelope: Envelope): void {
     if (this.#push(queue, envelope)) return;
     const detail = `cannot deliver ${envelope.type}: the queue of ${queue.address} is full (${queue.lanes.size} messages); try again later`;
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
@@ -309,7 +309,7 @@ export class Exchange {
       if (queue.lanes.size >= this.#queueMax * WARNED_AT) this.#degrade(queue);
       return;
     }
-    this.#cut(queue);
+    this.#evictFromGroups(queue);
     const detail = `${queue.address} missed ${envelope.type} to ${envelope.audience} because its queue is full`;
     this.#options.onUndelivered(envelope, { reason: 'overloaded', detail });
   }
@@ -317,9 +317,9 @@ export class Exchange {
   #push(queue: Queue, envelope: Envelope): boolean {
     if (!queue.lanes.push(envelope, envelope.priority)) return false;
     this.#waiting += 1;
-    const expiry = expiryOf(envelope);
+    const expiry = expiresAt(envelope);
     if (expiry < this.#earliest) this.#earliest = expiry;
-    if (!queue.listed) this.#wake(queue);
+    if (!queue.listed) this.#markReady(queue);
     return true;
   }
 
@@ -329,12 +329,12 @@ export class Exchange {
     if (queue.grade === 'demoted' && lane > 0) queue.pulls -= 1;
   }
 
-  #wake(queue: Queue): void {
+  #markReady(queue: Queue): void {
     if (queue.listed || queue.lanes.size === 0) return;
     if (queue.kind === 'pool') {
       const { priority } = queue.lanes.peek()!;
-      if (!queue.members.some((member) => member.receive !== null && reach(member) >= priority)) return;
-    } else if (queue.receive === null || queue.lanes.peek(reach(queue)) === undefined) {
+      if (!queue.members.some((member) => member.receive !== null && deliverableLane(member) >= priority)) return;
+    } else if (queue.receive === null || queue.lanes.peek(deliverableLane(queue)) === undefined) {
       return;
     }
     queue.listed = true;
@@ -345,8 +345,8 @@ export class Exchange {
   #reopen(queue: Queue): void {
     queue.open = 3;
     queue.pulls = TURN_MAX;
-    this.#wake(queue);
-    for (const target of queue.memberOf) if (target.kind === 'pool') this.#wake(target);
+    this.#markReady(queue);
+    for (const target of queue.memberOf) if (target.kind === 'pool') this.#markReady(target);
   }
 
   #degrade(queue: Queue): void {
@@ -369,7 +369,7 @@ export class Exchange {
     this.#notice(queue, 'recovered', 'it has caught up and receives all messages again');
   }
 
-  #cut(queue: Queue): void {
+  #evictFromGroups(queue: Queue): void {
     const left = [...queue.memberOf].filter(({ kind }) => kind === 'fan');
     if (left.length === 0) return; // already removed; a copy was still in transit
     for (const target of left) this.leave(queue.address, target.address);
@@ -394,22 +394,22 @@ export class Exchange {
     this.#options.onUndelivered(envelope, { reason: 'unavailable', detail });
   }
 
-  #heardBy(queue: Queue): readonly Queue[] {
-    const targets = this.#targetsOf(queue);
+  #fanOutTargets(queue: Queue): readonly Queue[] {
+    const targets = this.#memberQueues(queue);
     if (targets.length === 0) {
-      this.#unheard += 1;
-      this.#drop(queue);
+      this.#sentWithoutMembers += 1;
+      this.#removeIfUnused(queue);
     }
     return targets;
   }
 
-  #targetsOf(queue: Queue): readonly Queue[] {
+  #memberQueues(queue: Queue): readonly Queue[] {
     const above = queue.above?.members ?? [];
     const members = above.length === 0 ? queue.members : [...new Set([...queue.members, ...above])];
     return queue.receive === null ? members : [...members, queue];
   }
 
-  #queueOf(address: string): Queue | null {
+  #ensureQueue(address: string): Queue | null {
     const known = this.#queues.get(address);
     if (known !== undefined) return known;
     if (this.#queues.size >= ADDRESSES_MAX) return null;
@@ -423,7 +423,7 @@ export class Exchange {
       open: 3,
       receive: null,
       members: [],
-      above: above === null ? null : this.#queueOf(above),
+      above: above === null ? null : this.#ensureQueue(above),
       memberOf: new Set(),
       next: 0,
       listed: false,
@@ -437,7 +437,7 @@ export class Exchange {
   }
 
   /** Removes an address's queue if it is unused. */
-  #drop(queue: Queue): void {
+  #removeIfUnused(queue: Queue): void {
     if (queue.receive !== null || queue.lanes.size > 0 || queue.listed || queue.pinned) return;
     if (queue.members.length === 0 && queue.memberOf.size === 0) this.#queues.delete(queue.address);
   }
@@ -455,10 +455,10 @@ export function hasMembers(address: string): boolean {
 }
 
 /** The least urgent lane that may be delivered now, or -1 if none may. */
-function reach(queue: Queue): Priority | -1 {
+function deliverableLane(queue: Queue): Priority | -1 {
   return queue.grade === 'demoted' && queue.pulls <= 0 && queue.open > 0 ? 0 : queue.open;
 }
 
-function expiryOf(envelope: Envelope): Millis {
+function expiresAt(envelope: Envelope): Millis {
   return envelope.time + envelope.ttl + SKEW;
 }

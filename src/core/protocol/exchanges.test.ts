@@ -6,7 +6,7 @@ import { defineContract } from './contract.ts';
 import { type Envelope, makeEnvelope } from './envelope.ts';
 import { Exchange } from './exchange.ts';
 import { Routes } from './routes.ts';
-import { parseSubject, subjectOf } from './subject.ts';
+import { parseSubject, formatSubject } from './subject.ts';
 
 const Said = defineContract('test.event.said.v1', Type.Object({ key: Type.String() }), { orderingKey: 'key' });
 
@@ -20,7 +20,7 @@ function said(n: number, more: Partial<Envelope> = {}): Envelope {
 describe('subjects', () => {
   it('are read as they are written', () => {
     for (const kind of ['host', 'group', 'pool'] as const) {
-      expect(parseSubject(subjectOf('r', kind, 'n'))).toEqual({ kind, realm: 'r', name: 'n', bucket: null });
+      expect(parseSubject(formatSubject('r', kind, 'n'))).toEqual({ kind, realm: 'r', name: 'n', bucket: null });
     }
     expect(parseSubject('sk.r.c')).toEqual({ kind: 'control', realm: 'r', name: '', bucket: null });
     const topic = `sk.r.t.${Said.type}.7`;
@@ -29,7 +29,7 @@ describe('subjects', () => {
     for (const text of ['host:r/a', 'sk.r.t.a.event.b.v1.64', 'sk.r.g.', 'sk.r.g.a.b', 'sk..g.a', 'sk.r.t.a.event.b.v1.07']) {
       expect(parseSubject(text)).toBeNull();
     }
-    expect(() => subjectOf('r', 'group', 'a.b')).toThrow(/cannot be part of a subject/);
+    expect(() => formatSubject('r', 'group', 'a.b')).toThrow(/cannot be part of a subject/);
   });
 });
 

@@ -22,20 +22,20 @@ export interface ForeignEvent {
 }
 
 /** Derives the envelope id and idempotency key for a foreign event from `source`. */
-export function namesOfForeign(source: string, { id, isTimed, finer }: ForeignEvent): EventNames {
+export function foreignEventIds(source: string, { id, isTimed, finer }: ForeignEvent): EventNames {
   const key = finer === '' ? id : `${id}+${finer}`;
-  const said = JSON.stringify([source, key, finer === '' ? isTimed : 'finer']);
-  return { id: sha256Hex(said).slice(0, 32) as Id, idempotencyKey: key };
+  const hashed = JSON.stringify([source, key, finer === '' ? isTimed : 'finer']);
+  return { id: sha256Hex(hashed).slice(0, 32) as Id, idempotencyKey: key };
 }
 
 /** Recovers the foreign event behind an envelope. Returns null for a native message. */
-export function foreignOf({ id, source, idempotencyKey: key }: EventNames & { readonly source: string }): ForeignEvent | null {
+export function recoverForeignEvent({ id, source, idempotencyKey: key }: EventNames & { readonly source: string }): ForeignEvent | null {
   if (key === id) return null;
-  const cut = key.lastIndexOf('+');
-  const readings = [
+  const separator = key.lastIndexOf('+');
+  const candidates = [
     { id: key, isTimed: true, finer: '' },
     { id: key, isTimed: false, finer: '' },
-    { id: key.slice(0, cut), isTimed: true, finer: key.slice(cut + 1) },
+    { id: key.slice(0, separator), isTimed: true, finer: key.slice(separator + 1) },
   ];
-  return readings.find((each) => namesOfForeign(source, each).id === id) ?? null;
+  return candidates.find((each) => foreignEventIds(source, each).id === id) ?? null;
 }

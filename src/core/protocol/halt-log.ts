@@ -25,10 +25,10 @@ import {
   orderProblem,
   RESUME_LIFE,
   RESUME_STAGES,
-  rolesOf,
+  signerRoles,
   type SignedHaltOrder,
 } from './halt-order.ts';
-import { verifyIn } from './keys.ts';
+import { verifyInContext } from './keys.ts';
 import type { Refusal } from './refusal.ts';
 
 /** Scopes whose names are local to one state directory. Their halts do not apply on a following machine. */
@@ -41,7 +41,7 @@ export interface HaltInForce {
 }
 
 /** The roles that have confirmed a resume so far, and how many are needed. */
-export interface Confirmed {
+export interface ResumeConfirmations {
   readonly roles: readonly string[];
   readonly needs: number;
   /** When the oldest confirmation expires, or null if there is none. */
@@ -54,7 +54,7 @@ interface Followed {
   readonly here: Map<number, number>;
 }
 
-interface Person {
+interface Confirmation {
   readonly role: string;
   readonly at: Millis;
 }
@@ -68,11 +68,11 @@ export class HaltLog {
   /** The first signer's public key, by the order's epoch. */
   readonly #signers = new Map<number, string>();
   /** The machine on which each key was first used. */
-  readonly #homes = new Map<string, string>();
+  readonly #firstMachines = new Map<string, string>();
   /** The resumed halts by epoch, with the percentage that may run and the epoch of the resume (`by`). */
   readonly #resumed = new Map<number, { readonly scope: string; readonly share: number; readonly by: number }>();
   /** Pending confirmations, by action and then by public key, so that an operator with several roles counts once. */
-  readonly #confirming = new Map<string, Map<string, Person>>();
+  readonly #confirming = new Map<string, Map<string, Confirmation>>();
   #authority: HaltAuthority;
   #epoch = 0;
   #followed: Followed | null = null;
@@ -102,14 +102,14 @@ export class HaltLog {
   }
 
   /** The local epoch of a halt in the followed log, or null if it does not apply here. */
-  hereOf(theirs: number): number | null {
-    return this.#followed?.here.get(theirs) ?? null;
+  hereOf(remote: number): number | null {
+    return this.#followed?.here.get(remote) ?? null;
   }
 
   /** The cluster's epoch for a local halt, or null if the halt did not come from the cluster. */
   clusterEpochOf(halt: number): number | null {
-    const theirs = this.#halts.get(halt)?.relayed?.order.epoch;
-    return theirs !== undefined && this.cluster !== null && this.hereOf(theirs) === halt ? theirs : null;
+    const remote = this.#halts.get(halt)?.relayed?.order.epoch;
+    return remote !== undefined && this.cluster !== null && this.hereOf(remote) === halt ? remote : null;
   }
 
   /** The operators who are currently authorized. */
@@ -123,29 +123,29 @@ export class HaltLog {
    */
   admit({ order, signatures }: SignedHaltOrder, now: Millis | null): Refusal | null {
     if (order.epoch !== this.#epoch + 1)
-      return no(
+      return refuse(
         'conflict',
         `the halt record is at epoch ${this.#epoch}, so the next order must have epoch ${this.#epoch + 1}, not ${order.epoch}`,
       );
     if (this.#orders.length >= ORDERS_MAX)
-      return no('overloaded', `the halt record is full (${ORDERS_MAX} orders): stop all runs, then move the file away`);
-    const formed = orderProblem(order);
-    if (formed !== null) return no('invalid', formed);
+      return refuse('overloaded', `the halt record is full (${ORDERS_MAX} orders): stop all runs, then move the file away`);
+    const formProblem = orderProblem(order);
+    if (formProblem !== null) return refuse('invalid', formProblem);
     if (now !== null && order.kind !== 'halt' && Math.abs(now - order.at) > RESUME_LIFE)
-      return no(
+      return refuse(
         'expired',
         `this ${order.kind} was signed ${now - order.at} ms ago and has expired: check the current state and sign it again`,
       );
-    const unsigned = this.#signatureProblem(order, signatures);
-    if (unsigned !== null) return no('bad-signature', unsigned);
-    const unsound = order.names === null ? null : this.#aboutHalt(order, order.names, signatures);
-    if (unsound !== null) return unsound;
+    const signatureProblem = this.#signatureProblem(order, signatures);
+    if (signatureProblem !== null) return refuse('bad-signature', signatureProblem);
+    const haltProblem = order.names === null ? null : this.#checkAgainstHalt(order, order.names, signatures);
+    if (haltProblem !== null) return haltProblem;
     if (order.kind === 'relay') {
-      if (this.#followed === null) return no('denied', 'this halt record does not follow another one');
+      if (this.#followed === null) return refuse('denied', 'this halt record does not follow another one');
       const refused = this.#followed.log.admit(order.relayed!, null);
       if (refused !== null) return refused;
     }
-    this.#take(order.kind === 'relay' ? this.#meant(order) : order, signatures);
+    this.#append(order.kind === 'relay' ? this.#translateRelayed(order) : order, signatures);
     return null;
   }
 
@@ -165,7 +165,7 @@ export class HaltLog {
       reason: why.slice(0, 1024),
       at,
     };
-    this.#take(order, []);
+    this.#append(order, []);
   }
 
   /** The active halts of these scopes, or of all scopes if `scopes` is null. Sorted by descending severity, then oldest first. */
@@ -201,7 +201,7 @@ export class HaltLog {
    */
   signerOf(epoch: number): { readonly publicKey: string; readonly home: string | null } {
     const publicKey = this.#signers.get(epoch) ?? '';
-    return { publicKey, home: this.#homes.get(publicKey) ?? null };
+    return { publicKey, home: this.#firstMachines.get(publicKey) ?? null };
   }
 
   /** The epoch of the order that ended this halt, or null while it is in force. */
@@ -210,35 +210,35 @@ export class HaltLog {
   }
 
   /** The unexpired confirmations for resuming this halt. */
-  confirmed(halt: number, now: Millis): Confirmed {
+  confirmed(halt: number, now: Millis): ResumeConfirmations {
     return this.#confirmed(`resume ${halt}`, now);
   }
 
   /** The unexpired confirmations for replacing the operators with `authority`. */
-  confirmedOperators(authority: HaltAuthority, now: Millis): Confirmed {
+  confirmedOperators(authority: HaltAuthority, now: Millis): ResumeConfirmations {
     return this.#confirmed(canonicalJson(authority), now);
   }
 
-  #confirmed(what: string, now: Millis): Confirmed {
-    const fresh = [...(this.#confirming.get(what)?.values() ?? [])].filter(({ at }) => Math.abs(now - at) <= RESUME_LIFE);
+  #confirmed(action: string, now: Millis): ResumeConfirmations {
+    const fresh = [...(this.#confirming.get(action)?.values() ?? [])].filter(({ at }) => Math.abs(now - at) <= RESUME_LIFE);
     const until = fresh.length === 0 ? null : Math.min(...fresh.map(({ at }) => at)) + RESUME_LIFE;
     return { roles: [...new Set(fresh.map(({ role }) => role))], needs: this.#authority.resumeNeeds, until };
   }
 
-  #take(order: HaltOrder, signatures: readonly HaltSignature[]): void {
+  #append(order: HaltOrder, signatures: readonly HaltSignature[]): void {
     const { epoch, kind, scope, share, names, at } = order;
     this.#orders.push(order);
     this.#epoch = epoch;
     const signer = signatures[0]?.publicKey ?? '';
     this.#signers.set(epoch, signer);
-    if (order.from !== undefined && !this.#homes.has(signer)) this.#homes.set(signer, order.from);
+    if (order.from !== undefined && !this.#firstMachines.has(signer)) this.#firstMachines.set(signer, order.from);
     if (kind === 'halt') {
       this.#halts.set(epoch, order);
     } else if (kind === 'stage') {
       this.#resumed.set(names!, { scope, share, by: this.#resumed.get(names!)!.by });
     } else if (kind === 'resume') {
       const enough =
-        order.relayed !== undefined || this.#confirm(`resume ${names}`, signatures, at) || this.#thaws(order, signatures);
+        order.relayed !== undefined || this.#confirm(`resume ${names}`, signatures, at) || this.#isOwnThaw(order, signatures);
       if (enough) this.#resumed.set(names!, { scope, share, by: epoch });
     } else if (kind === 'follow') {
       // Any signer may start following a log. Stopping or switching needs as many confirmations as a resume.
@@ -255,39 +255,39 @@ export class HaltLog {
    * Translates the followed log's latest order into a local halt or resume. If it has no local effect, returns the relay order
    * unchanged.
    */
-  #meant(order: HaltOrder): HaltOrder {
+  #translateRelayed(order: HaltOrder): HaltOrder {
     const { log, here } = this.#followed!;
-    const theirs = log.orders.at(-1)!;
+    const remote = log.orders.at(-1)!;
     const { epoch, from, relayed } = order;
-    const by = `${theirs.by} on ${theirs.from ?? 'another machine'}`.slice(0, 1024);
-    const meant = { ...theirs, epoch, by, relayed: relayed!, ...(from === undefined ? {} : { from }) };
-    if (theirs.kind === 'halt' && (this.cluster !== null || !LOCAL.test(theirs.scope))) {
-      here.set(theirs.epoch, epoch);
-      return meant;
+    const by = `${remote.by} on ${remote.from ?? 'another machine'}`.slice(0, 1024);
+    const translated = { ...remote, epoch, by, relayed: relayed!, ...(from === undefined ? {} : { from }) };
+    if (remote.kind === 'halt' && (this.cluster !== null || !LOCAL.test(remote.scope))) {
+      here.set(remote.epoch, epoch);
+      return translated;
     }
-    const names = theirs.names === null ? undefined : here.get(theirs.names);
-    return names !== undefined && log.endedBy(theirs.names!) === theirs.epoch && theirs.kind === 'resume'
-      ? { ...meant, names }
+    const names = remote.names === null ? undefined : here.get(remote.names);
+    return names !== undefined && log.endedBy(remote.names!) === remote.epoch && remote.kind === 'resume'
+      ? { ...translated, names }
       : order;
   }
 
-  #isTheirs(halt: number): boolean {
+  #isRelayedHalt(halt: number): boolean {
     return this.#followed !== null && [...this.#followed.here.values()].includes(halt);
   }
 
   /** Records confirmations of an action. Returns true once enough different roles have confirmed it. */
-  #confirm(what: string, signatures: readonly HaltSignature[], at: Millis): boolean {
-    const people = this.#confirming.get(what) ?? new Map<string, Person>();
-    this.#confirming.set(what, people);
-    for (const { role, publicKey } of signatures) if (role !== HALTS_ONLY) people.set(publicKey, { role, at });
-    return this.#confirmed(what, at).roles.length >= this.#authority.resumeNeeds;
+  #confirm(action: string, signatures: readonly HaltSignature[], at: Millis): boolean {
+    const confirmations = this.#confirming.get(action) ?? new Map<string, Confirmation>();
+    this.#confirming.set(action, confirmations);
+    for (const { role, publicKey } of signatures) if (role !== HALTS_ONLY) confirmations.set(publicKey, { role, at });
+    return this.#confirmed(action, at).roles.length >= this.#authority.resumeNeeds;
   }
 
   /**
    * Whether this order is an operator lifting their own freeze. That needs no confirmations and works even with a halt-only key,
    * because a freeze is a pause and not an emergency. It does not apply to a freeze that a rule ordered.
    */
-  #thaws({ names, by }: HaltOrder, signatures: readonly HaltSignature[]): boolean {
+  #isOwnThaw({ names, by }: HaltOrder, signatures: readonly HaltSignature[]): boolean {
     const { level, by: frozenBy } = this.#halts.get(names!)!;
     if (frozenBy.startsWith('rule ')) return false;
     return (
@@ -301,43 +301,43 @@ export class HaltLog {
     if (signatures.length === 0) return `${order.kind} of ${order.scope} is not signed`;
     const bytes = orderBytes(order);
     for (const { role, publicKey, signature } of signatures) {
-      if (!rolesOf(this.#authority.signers, publicKey).includes(role))
+      if (!signerRoles(this.#authority.signers, publicKey).includes(role))
         return `key ${publicKey.slice(0, 16)} may not sign as ${role} here`;
       const [key, proof] = [fromHex(publicKey), fromHex(signature)];
-      if (key === null || proof === null || !verifyIn('halt-order', bytes, proof, key, this.#crypto))
+      if (key === null || proof === null || !verifyInContext('halt-order', bytes, proof, key, this.#crypto))
         return `the signature of ${role} does not match this ${order.kind}`;
     }
     return null;
   }
 
-  #aboutHalt(order: HaltOrder, names: number, signatures: readonly HaltSignature[]): Refusal | null {
+  #checkAgainstHalt(order: HaltOrder, names: number, signatures: readonly HaltSignature[]): Refusal | null {
     const { kind, scope, share } = order;
     const halt = this.#halts.get(names);
     const id = haltId(names);
-    if (halt === undefined) return no('not-found', `${id} does not exist: list the halts with skein halt --list`);
-    if (halt.scope !== scope) return no('denied', `${id} applies to ${halt.scope}, so a ${kind} of ${scope} does not end it`);
+    if (halt === undefined) return refuse('not-found', `${id} does not exist: list the halts with skein halt --list`);
+    if (halt.scope !== scope) return refuse('denied', `${id} applies to ${halt.scope}, so a ${kind} of ${scope} does not end it`);
     const { liftedBy } = HALT_MODES[halt.level!];
-    if (liftedBy === null) return no('denied', `${id} killed ${scope}, which cannot be undone`);
+    if (liftedBy === null) return refuse('denied', `${id} killed ${scope}, which cannot be undone`);
     const resumed = this.#resumed.get(names);
     if (kind === 'resume') {
-      if (this.#isTheirs(names)) return no('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
-      if (resumed !== undefined) return no('duplicate', `${id} was already resumed: ${resumed.share} % of ${scope} may run`);
-      if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#thaws(order, signatures))
-        return no('denied', `this key may only halt, so it cannot resume ${id}`);
+      if (this.#isRelayedHalt(names)) return refuse('denied', `${id} was ordered by ${halt.by}: resume it on that machine`);
+      if (resumed !== undefined) return refuse('duplicate', `${id} was already resumed: ${resumed.share} % of ${scope} may run`);
+      if (signatures.every(({ role }) => role === HALTS_ONLY) && !this.#isOwnThaw(order, signatures))
+        return refuse('denied', `this key may only halt, so it cannot resume ${id}`);
       const first = liftedBy === 'thaw' ? 100 : RESUME_STAGES[0];
-      return share === first ? null : no('denied', `a resume of ${id} must start at ${first} %, not ${share} %`);
+      return share === first ? null : refuse('denied', `a resume of ${id} must start at ${first} %, not ${share} %`);
     }
-    if (resumed === undefined) return no('denied', `${id} is still active: resume it before raising its stage`);
+    if (resumed === undefined) return refuse('denied', `${id} is still active: resume it before raising its stage`);
     const next = RESUME_STAGES[RESUME_STAGES.indexOf(resumed.share) + 1];
     return share === next
       ? null
-      : no(
+      : refuse(
           'denied',
           `${id} is at ${resumed.share} %: ${next === undefined ? 'there is no next stage' : `the next stage is ${next} %, not ${share} %`}`,
         );
   }
 }
 
-function no(reason: Refusal['reason'], detail: string): Refusal {
+function refuse(reason: Refusal['reason'], detail: string): Refusal {
   return { reason, detail };
 }

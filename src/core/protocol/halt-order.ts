@@ -83,7 +83,7 @@ export function signHaltOrder(order: HaltOrder, role: string, key: Signer): Halt
 }
 
 /** The roles in which a key may sign. */
-export function rolesOf(signers: HaltAuthority['signers'], key: string): string[] {
+export function signerRoles(signers: HaltAuthority['signers'], key: string): string[] {
   return signers.filter(({ publicKey }) => publicKey === key || publicKey === ANY_KEY).map(({ role }) => role);
 }
 
@@ -92,8 +92,8 @@ export function haltId(epoch: number): string {
 }
 
 /** Parses the epoch from a halt id such as `halt/7`. Returns null if the text is not a halt id. */
-export function haltEpoch(word: string): number | null {
-  const digits = /^halt\/([1-9]\d{0,14})$/.exec(word)?.[1];
+export function haltEpoch(text: string): number | null {
+  const digits = /^halt\/([1-9]\d{0,14})$/.exec(text)?.[1];
   return digits === undefined ? null : Number(digits);
 }
 
@@ -112,8 +112,8 @@ export function orderProblem({
   authority,
   relayed,
 }: HaltOrder): string | null {
-  const texts = [by, reason, from].every((text) => typeof text === 'string' && text.length <= TEXT_MAX);
-  if (!texts || typeof scope !== 'string' || !isHaltScope(scope))
+  const areTextsValid = [by, reason, from].every((text) => typeof text === 'string' && text.length <= TEXT_MAX);
+  if (!areTextsValid || typeof scope !== 'string' || !isHaltScope(scope))
     return 'a halt order needs an author, a reason and a scope such as global or run/12';
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share))
     return 'its epoch, time and share must be integers';
@@ -126,36 +126,36 @@ export function orderProblem({
     if (kind === 'relay') return typeof relayed?.order === 'object' ? null : 'the relay order contains no order';
     return authority === undefined ? null : authorityProblem(authority);
   }
-  const sound =
+  const isValid =
     kind === 'halt'
       ? level !== null && Object.hasOwn(HALT_MODES, level) && names === null && share === 0
       : (kind === 'resume' || kind === 'stage') && level === null && Number.isSafeInteger(names) && RESUME_STAGES.includes(share);
-  return sound ? null : 'it is not a valid halt, resume or resume stage';
+  return isValid ? null : 'it is not a valid halt, resume or resume stage';
 }
 
 /** Validates a set of operators, including that they can reach `resumeNeeds`. Returns the problem, or null. */
 export function authorityProblem({ signers, resumeNeeds }: HaltAuthority): string | null {
-  const formed = signers.every(({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey));
-  if (!formed || signers.length > SIGNERS_MAX)
+  const isWellFormed = signers.every(({ role, publicKey }) => /^[a-z][a-z0-9-]{0,31}$/.test(role) && /^[0-9a-f]{64}$/.test(publicKey));
+  if (!isWellFormed || signers.length > SIGNERS_MAX)
     return `each operator needs a lower-case role and a public key of 64 hexadecimal digits; the limit is ${SIGNERS_MAX} operators`;
-  const able = peopleAtOnce(signers.filter(({ role }) => role !== HALTS_ONLY));
-  if (Number.isSafeInteger(resumeNeeds) && resumeNeeds >= 1 && resumeNeeds <= able) return null;
-  return `a resume would need ${resumeNeeds} operators with different roles, but these operators can provide at most ${able}`;
+  const maxSigners = maxDistinctRoles(signers.filter(({ role }) => role !== HALTS_ONLY));
+  if (Number.isSafeInteger(resumeNeeds) && resumeNeeds >= 1 && resumeNeeds <= maxSigners) return null;
+  return `a resume would need ${resumeNeeds} operators with different roles, but these operators can provide at most ${maxSigners}`;
 }
 
 /** The most operators who can sign together in distinct roles, computed as a maximum bipartite matching. */
-function peopleAtOnce(signers: HaltAuthority['signers']): number {
+function maxDistinctRoles(signers: HaltAuthority['signers']): number {
   const holder = new Map<string, string>();
-  const seat = (person: string, tried: Set<string>): boolean =>
+  const assignRole = (person: string, tried: Set<string>): boolean =>
     signers.some(({ role, publicKey }) => {
       if (publicKey !== person || tried.has(role)) return false;
       tried.add(role);
       const other = holder.get(role);
-      if (other !== undefined && !seat(other, tried)) return false;
+      if (other !== undefined && !assignRole(other, tried)) return false;
       holder.set(role, person);
       return true;
     });
-  return [...new Set(signers.map(({ publicKey }) => publicKey))].filter((person) => seat(person, new Set())).length;
+  return [...new Set(signers.map(({ publicKey }) => publicKey))].filter((person) => assignRole(person, new Set())).length;
 }
 
 /** Adds the ancestors of each scope. For example, `agent/a/b` is a sub-agent of `agent/a`, so a halt of `agent/a` covers it. */

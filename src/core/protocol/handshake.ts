@@ -109,7 +109,7 @@ export class Handshake {
     hello[2] = handshake.#versions.max;
     new DataView(hello.buffer).setBigUint64(4, BigInt(now));
     hello.set(self.key.id, 12);
-    hello.set(whom(peer, self.crypto), 28);
+    hello.set(hashHostName(peer, self.crypto), 28);
     hello.set(handshake.#ephemeral.publicKey, 44);
     hello.set(self.contracts, 76);
     handshake.#phase = { at: 'reply', hello, peer };
@@ -128,34 +128,34 @@ export class Handshake {
   receive(bytes: Uint8Array, now: Millis): HandshakeStep {
     const phase = this.#phase;
     if (phase.at !== 'done' && now >= this.#began + HANDSHAKE_LIFE) {
-      return no('expired', `the handshake timed out after ${now - this.#began} ms: reconnect`);
+      return refuse('expired', `the handshake timed out after ${now - this.#began} ms: reconnect`);
     }
     switch (phase.at) {
       case 'hello':
-        return this.#hear(bytes, now);
+        return this.#onHello(bytes, now);
       case 'reply':
-        return this.#finish(phase.hello, phase.peer, bytes, now);
+        return this.#onReply(phase.hello, phase.peer, bytes, now);
       case 'finish':
-        return this.#accept(phase.agreed, bytes, now);
+        return this.#onFinish(phase.agreed, bytes, now);
       case 'done':
-        return no('duplicate', 'this handshake has already finished');
+        return refuse('duplicate', 'this handshake has already finished');
     }
   }
 
   /** Responder: handles the hello and builds the reply. */
-  #hear(hello: Uint8Array, now: Millis): HandshakeStep {
+  #onHello(hello: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, key, name, contracts } = this.#self;
-    if (hello.length !== HELLO_BYTES || hello[0] !== 1 || hello[3] !== 0) return no('invalid', 'malformed handshake hello');
+    if (hello.length !== HELLO_BYTES || hello[0] !== 1 || hello[3] !== 0) return refuse('invalid', 'malformed handshake hello');
     const peerKeyId = hello.slice(12, 12 + KEY_ID_BYTES);
-    const known = this.#peer(peerKeyId, hello, 44, now);
+    const known = this.#identifyPeer(peerKeyId, hello, 44, now);
     if ('refusal' in known) return known;
-    if (!equalBytes(hello.subarray(28, 44), whom(name, primitives))) {
-      return no('not-for-me', `${known.peer} tried to connect to a host other than ${name}`);
+    if (!equalBytes(hello.subarray(28, 44), hashHostName(name, primitives))) {
+      return refuse('not-for-me', `${known.peer} tried to connect to a host other than ${name}`);
     }
-    const version = this.#common(hello[1]!, hello[2]!);
+    const version = this.#commonVersion(hello[1]!, hello[2]!);
     if (version === null) return this.#noVersion(known.peer, hello[1]!, hello[2]!);
     const shared = primitives.agree(this.#ephemeral.secretKey, hello.subarray(44, 76));
-    if (shared === null) return no('bad-signature', `${known.peer} sent an ephemeral key of low order`);
+    if (shared === null) return refuse('bad-signature', `${known.peer} sent an ephemeral key of low order`);
     const signed = new Uint8Array(REPLY_SIGNED_BYTES);
     signed.set([2, version, this.#versions.min, this.#versions.max]);
     new DataView(signed.buffer).setBigUint64(4, BigInt(now));
@@ -164,7 +164,7 @@ export class Handshake {
     signed.set(this.#ephemeral.publicKey, 60);
     signed.set(contracts, 92);
     const reply = concat(signed, key.sign('handshake-reply', concat(hello, signed)));
-    const secrets = this.#secrets(shared, hello, reply);
+    const secrets = this.#deriveSecrets(shared, hello, reply);
     const peerContracts = hello.slice(76, 108);
     const agreed = { hello: hello.slice(), reply, peer: known.peer, peerKeyId, peerContracts, version, secrets };
     this.#phase = { at: 'finish', agreed };
@@ -172,55 +172,55 @@ export class Handshake {
   }
 
   /** Initiator: handles the reply and builds the finish message. */
-  #finish(hello: Uint8Array, peer: string, reply: Uint8Array, now: Millis): HandshakeStep {
+  #onReply(hello: Uint8Array, peer: string, reply: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, ring, key } = this.#self;
-    if (reply.length !== REPLY_BYTES || reply[0] !== 2) return no('invalid', `malformed handshake reply from ${peer}`);
+    if (reply.length !== REPLY_BYTES || reply[0] !== 2) return refuse('invalid', `malformed handshake reply from ${peer}`);
     const peerKeyId = reply.slice(12, 12 + KEY_ID_BYTES);
-    const known = this.#peer(peerKeyId, reply, 60, now);
+    const known = this.#identifyPeer(peerKeyId, reply, 60, now);
     if ('refusal' in known) return known;
-    if (known.peer !== peer) return no('bad-signature', `expected a reply from ${peer}, but ${known.peer} answered`);
+    if (known.peer !== peer) return refuse('bad-signature', `expected a reply from ${peer}, but ${known.peer} answered`);
     if (!equalBytes(reply.subarray(28, 60), primitives.hash(hello))) {
-      return no('bad-signature', `${peer} replied to a different hello`);
+      return refuse('bad-signature', `${peer} replied to a different hello`);
     }
     const covered = concat(hello, reply.subarray(0, REPLY_SIGNED_BYTES));
     const bad = ring.verify(peerKeyId, 'handshake-reply', covered, reply.subarray(REPLY_SIGNED_BYTES), now);
     if (bad !== null) return { ok: false, refusal: bad };
-    const version = this.#common(reply[2]!, reply[3]!);
+    const version = this.#commonVersion(reply[2]!, reply[3]!);
     if (version === null) return this.#noVersion(peer, reply[2]!, reply[3]!);
     if (reply[1] !== version)
-      return no('bad-signature', `${peer} chose protocol version ${reply[1]}, although both hosts support ${version}`);
+      return refuse('bad-signature', `${peer} chose protocol version ${reply[1]}, although both hosts support ${version}`);
     const shared = primitives.agree(this.#ephemeral.secretKey, reply.subarray(60, 92));
-    if (shared === null) return no('bad-signature', `${peer} sent an ephemeral key of low order`);
-    const secrets = this.#secrets(shared, hello, reply);
+    if (shared === null) return refuse('bad-signature', `${peer} sent an ephemeral key of low order`);
+    const secrets = this.#deriveSecrets(shared, hello, reply);
     const tagged = new Uint8Array(FINISH_TAGGED_BYTES);
     tagged[0] = 3;
     tagged.set(primitives.hash(reply), 4);
     tagged.set(key.sign('handshake-finish', concat(hello, reply)), 36);
     const finish = concat(tagged, primitives.mac(secrets.subarray(64, 96), primitives.hash(concat(hello, reply, tagged))));
     const agreed = { hello, reply, peer, peerKeyId, peerContracts: reply.slice(92, 124), version, secrets };
-    return { ok: true, send: finish, session: this.#done(agreed, 'initiator', now) };
+    return { ok: true, send: finish, session: this.#createSession(agreed, 'initiator', now) };
   }
 
   /** Responder: handles the finish message. */
-  #accept(agreed: Agreed, finish: Uint8Array, now: Millis): HandshakeStep {
+  #onFinish(agreed: Agreed, finish: Uint8Array, now: Millis): HandshakeStep {
     const { crypto: primitives, ring } = this.#self;
     const { hello, reply, peer, peerKeyId, secrets } = agreed;
     if (finish.length !== FINISH_BYTES || finish[0] !== 3 || (finish[1]! | finish[2]! | finish[3]!) !== 0) {
-      return no('invalid', `malformed final handshake message from ${peer}`);
+      return refuse('invalid', `malformed final handshake message from ${peer}`);
     }
     if (!equalBytes(finish.subarray(4, 36), primitives.hash(reply)))
-      return no('bad-signature', `${peer} finished a different handshake`);
+      return refuse('bad-signature', `${peer} finished a different handshake`);
     const bad = ring.verify(peerKeyId, 'handshake-finish', concat(hello, reply), finish.subarray(36, FINISH_TAGGED_BYTES), now);
     if (bad !== null) return { ok: false, refusal: bad };
     const covered = primitives.hash(concat(hello, reply, finish.subarray(0, FINISH_TAGGED_BYTES)));
     if (!equalBytes(finish.subarray(FINISH_TAGGED_BYTES), primitives.mac(secrets.subarray(64, 96), covered))) {
-      return no('bad-signature', `${peer} did not prove that it has the session secret`);
+      return refuse('bad-signature', `${peer} did not prove that it has the session secret`);
     }
-    return { ok: true, send: null, session: this.#done(agreed, 'responder', now) };
+    return { ok: true, send: null, session: this.#createSession(agreed, 'responder', now) };
   }
 
   /** Identifies the sender of a message. It must be another host with an active key, and its timestamp must be recent. */
-  #peer(
+  #identifyPeer(
     id: Uint8Array,
     bytes: Uint8Array,
     ephemeralAt: number,
@@ -229,16 +229,16 @@ export class Handshake {
     const { ring, key, name } = this.#self;
     const peer = ring.memberOf(id);
     if (peer === null || !ring.isActive(id, now)) {
-      return no('bad-signature', `key ${keyText(id)} of ${peer ?? 'an unknown host'} is not currently valid for a session`);
+      return refuse('bad-signature', `key ${keyText(id)} of ${peer ?? 'an unknown host'} is not currently valid for a session`);
     }
     const ephemeral = bytes.subarray(ephemeralAt, ephemeralAt + 32);
     if (peer === name || equalBytes(id, key.id) || equalBytes(ephemeral, this.#ephemeral.publicKey)) {
-      return no('bad-signature', `${name} was offered a session with itself`);
+      return refuse('bad-signature', `${name} was offered a session with itself`);
     }
-    if (!peer.startsWith('host:')) return no('denied', `${peer} is not a host: only hosts can open sessions`);
+    if (!peer.startsWith('host:')) return refuse('denied', `${peer} is not a host: only hosts can open sessions`);
     const time = Number(new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getBigUint64(4));
     if (Math.abs(now - time) > HANDSHAKE_LIFE + SKEW) {
-      return no(
+      return refuse(
         'expired',
         `the handshake message of ${peer} is ${now - time} ms old: check the clocks of both hosts and reconnect`,
       );
@@ -247,29 +247,29 @@ export class Handshake {
   }
 
   /** The highest version that both hosts support, or null if there is none. */
-  #common(min: number, max: number): number | null {
+  #commonVersion(min: number, max: number): number | null {
     const version = Math.min(this.#versions.max, max);
     return version >= Math.max(this.#versions.min, min) ? version : null;
   }
 
   #noVersion(peer: string, min: number, max: number): HandshakeStep {
     const own = `${this.#versions.min} to ${this.#versions.max}`;
-    return no(
+    return refuse(
       'invalid',
       `${peer} supports protocol versions ${min} to ${max} and this host supports ${own}: upgrade the older one`,
     );
   }
 
-  #secrets(shared: Uint8Array, hello: Uint8Array, reply: Uint8Array): Uint8Array {
+  #deriveSecrets(shared: Uint8Array, hello: Uint8Array, reply: Uint8Array): Uint8Array {
     const { crypto: primitives } = this.#self;
     const secrets = primitives.derive(shared, primitives.hash(concat(hello, reply)), INFO, 104);
     shared.fill(0);
     return secrets;
   }
 
-  #done(agreed: Agreed, role: 'initiator' | 'responder', now: Millis): Session {
+  #createSession(agreed: Agreed, role: 'initiator' | 'responder', now: Millis): Session {
     const { secrets, peer, peerKeyId, peerContracts, version } = agreed;
-    const [initiators, responders] = [secrets.slice(0, 32), secrets.slice(32, 64)];
+    const [initiatorKey, responderKey] = [secrets.slice(0, 32), secrets.slice(32, 64)];
     const session = new Session(
       {
         id: secrets.slice(96, 104),
@@ -278,8 +278,8 @@ export class Handshake {
         peerContracts,
         version,
         since: now,
-        sendKey: role === 'initiator' ? initiators : responders,
-        receiveKey: role === 'initiator' ? responders : initiators,
+        sendKey: role === 'initiator' ? initiatorKey : responderKey,
+        receiveKey: role === 'initiator' ? responderKey : initiatorKey,
       },
       this.#self.crypto,
     );
@@ -291,10 +291,10 @@ export class Handshake {
 }
 
 /** Hashes a host's name to 16 bytes. */
-function whom(name: string, primitives: Crypto): Uint8Array {
+function hashHostName(name: string, primitives: Crypto): Uint8Array {
   return primitives.hash(utf8(name)).slice(0, 16);
 }
 
-function no(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {
+function refuse(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {
   return { ok: false, refusal: { reason, detail } };
 }

@@ -36,13 +36,13 @@ export class HostKeys {
   }
 
   signer(member: string, now: Millis): Signer {
-    return this.#chain.key(member, this.#current(member, now));
+    return this.#chain.key(member, this.#currentGeneration(member, now));
   }
 
   /** Whether the current key is old enough that its successor must be announced. False for a member that was never admitted. */
   rotationDue(member: string, now: Millis): boolean {
     const from = this.#ring.activeSince(this.signer(member, now).id, now);
-    return from !== null && now >= from + KEY_ROTATION - KEY_ANNOUNCED && this.#next(member, now) === null;
+    return from !== null && now >= from + KEY_ROTATION - KEY_ANNOUNCED && this.#successorState(member, now) === null;
   }
 
   /** Creates the membership record that announces the successor key, signed by both the current key and the successor. */
@@ -51,10 +51,10 @@ export class HostKeys {
     if (this.#ring.keyAt(current.id, now)?.state !== 'active') {
       return { ok: false, refusal: { reason: 'denied', detail: `${member} has no active key: an authority must admit it` } };
     }
-    if (this.#next(member, now) !== null) {
+    if (this.#successorState(member, now) !== null) {
       return { ok: false, refusal: { reason: 'duplicate', detail: `the next key of ${member} is already announced` } };
     }
-    const key = this.#chain.key(member, this.#current(member, now) + 1);
+    const key = this.#chain.key(member, this.#currentGeneration(member, now) + 1);
     const from = now + KEY_ANNOUNCED;
     return { ok: true, record: succeedKey({ member, from, until: from + KEY_LIFE_MAX, key }, current) };
   }
@@ -68,11 +68,11 @@ export class HostKeys {
     this.#chain.wipe();
   }
 
-  #current(member: string, now: Millis): number {
+  #currentGeneration(member: string, now: Millis): number {
     assert(member === this.host || member.startsWith('agent:'), `${this.host} has no key for ${member}`);
     let generation = this.#generations.get(member) ?? 0;
     // Skip keys that have ended, even if the next one is not admitted yet, and keys whose successor has become active.
-    while (ENDED.has(this.#stateOf(member, generation, now)) || BEGUN.has(this.#stateOf(member, generation + 1, now))) {
+    while (ENDED.has(this.#keyState(member, generation, now)) || BEGUN.has(this.#keyState(member, generation + 1, now))) {
       generation += 1;
     }
     this.#generations.set(member, generation);
@@ -80,11 +80,11 @@ export class HostKeys {
   }
 
   /** The state of the announced successor key, or null if there is none. */
-  #next(member: string, now: Millis): KeyState | null {
-    return this.#stateOf(member, this.#current(member, now) + 1, now);
+  #successorState(member: string, now: Millis): KeyState | null {
+    return this.#keyState(member, this.#currentGeneration(member, now) + 1, now);
   }
 
-  #stateOf(member: string, generation: number, now: Millis): KeyState | null {
+  #keyState(member: string, generation: number, now: Millis): KeyState | null {
     const known = this.#ring.keyAt(this.#chain.key(member, generation).id, now);
     return known === null || known.member !== member ? null : known.state;
   }

@@ -8,16 +8,16 @@ export { ROUTING_STRATEGIES, type RoutingStrategy } from './routing-strategies.t
 export { isRetryable, type Refusal, type RefusalReason, REFUSALS } from './refusal.ts';
 export {
   type Coordination,
-  addressOf,
-  DEED_CHARS_MAX,
-  deedOf,
+  deliveryAddress,
+  IDENTITY_KEY_CHARS_MAX,
+  messageIdentityKey,
   type Envelope,
   makeEnvelope,
   type Place,
   type Routing,
-  type Spoken,
+  type EnvelopeFields,
   type Trinary,
-  type Verb,
+  type Command,
 } from './envelope.ts';
 export {
   aContract,
@@ -33,7 +33,7 @@ export {
   type ResultOf,
 } from './contract.ts';
 export type { StandardSchema } from './standard-schema.ts';
-export { BLOB_FIELD, blobOf, carryingBlobs } from './stored-payload.ts';
+export { BLOB_FIELD, referencedBlob, carryingBlobs } from './stored-payload.ts';
 export type { Validator } from './validator.ts';
 export {
   encodeLedgerHeader,
@@ -46,18 +46,18 @@ export {
   type LedgerHeader,
   type LedgerKind,
   ledgerLeaf,
-  ledgerLeafOfHash,
+  ledgerLeafFromHash,
   decodeLedgerHeader,
-  erasedBy,
+  erasedIndexes,
   LEDGER_HASH_BYTES,
-  type LedgerFact,
-  type LedgerOpening,
-  ledgerKindOf,
+  type LedgerEntryFields,
+  type LedgerIncarnationFields,
+  readLedgerKind,
   LedgerWriter,
   LEDGER_LEAF_BYTES,
   ledgerLeafInputs,
   ledgerNodes,
-  type LedgerPlace,
+  type LedgerProofData,
 } from './ledger.ts';
 export type { Crypto, KeyPair } from './crypto.ts';
 export {
@@ -69,12 +69,12 @@ export {
   LIST_MAX,
   NAME_UNITS_MAX,
   STRING_BYTES_MAX,
-  WHOLE_MAX,
+  UINT48_MAX,
   utf8Length,
-  isShort,
+  fitsStringLimit,
 } from './limits.ts';
 export { type Result, type WireEntry, WireTable } from './wire-table.ts';
-export { findUnsayable, type WireMessage } from './envelope-wire.ts';
+export { findEncodingProblem, type WireMessage } from './envelope-wire.ts';
 export {
   encodeFrame,
   type Frame,
@@ -96,7 +96,7 @@ export {
   needsOwnSignature,
   openCertificate,
   type OpenedCertificate,
-  speaksFor,
+  checkDelegation,
 } from './certificate.ts';
 export { Handshake, HANDSHAKE_LIFE, type HandshakeSelf, type HandshakeStep, PROTOCOL_VERSIONS } from './handshake.ts';
 export {
@@ -115,17 +115,17 @@ export {
   isPrincipal,
   KEY_ID_BYTES,
   KeyChain,
-  keyIdOf,
+  computeKeyId,
   keyText,
   SIGNATURE_BYTES,
   type SigningContext,
-  verifyIn,
+  verifyInContext,
   SeedSigner,
   type Signer,
 } from './keys.ts';
 export { admitMember, revokeKey, succeedKey, type Admission, grantAdmission, requestAdmission } from './membership.ts';
 export { REPLAY_WINDOW, ReplayWindow } from './replay-window.ts';
-export { FrameDoor, type FrameDoorOptions, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
+export { FrameAuthenticator, type FrameAuthenticatorOptions, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
 export { Session, SESSION_FRAMES_MAX, SESSION_LIFE, type SessionTerms } from './session.ts';
 export { MESSAGE_SIGNATURE_BYTES, signMessage, verifyMessage } from './signature.ts';
 export {
@@ -137,29 +137,29 @@ export {
   PRESSURED_ABOVE,
   type Receive,
 } from './exchange.ts';
-export { parseSubject, type Subject, type SubjectKind, isToken, subjectOf, TOPIC_BUCKETS } from './subject.ts';
+export { parseSubject, type Subject, type SubjectKind, isToken, formatSubject, TOPIC_BUCKETS } from './subject.ts';
 export { Routes } from './routes.ts';
 export { HostKeys, type Rotation } from './host-keys.ts';
-export { CLOCK_BOUND_MAX, LEASE_LIFE, LEASE_PERIOD, LeaseKeeper, type LeaseWord, type PermissionLease } from './lease-keeper.ts';
+export { CLOCK_BOUND_MAX, LEASE_LIFE, LEASE_PERIOD, LeaseKeeper, type LeaseAnnouncement, type PermissionLease } from './lease-keeper.ts';
 export {
-  type Agreement,
+  type ContractNegotiation,
   CONTRACT_NUMBER_MAX,
   type ContractIdentity,
   ContractRegistry,
   FLEET_CONTRACTS_FROM,
-  type Understanding,
+  type ContractMatch,
 } from './contract-registry.ts';
 export { projectMessage, type Projected } from './contract-projection.ts';
 export {
-  type Answer,
+  type CompatibilityAnswer,
   type Bump,
-  compareEditions,
-  type Edition,
+  compareVersions,
+  type Version,
   type Evolution,
-  type Reading,
+  type Compatibility,
   sampleDocuments,
 } from './evolution.ts';
-export { type AsyncApi, asyncApiOf } from './asyncapi.ts';
+export { type AsyncApi, buildAsyncApi } from './asyncapi.ts';
 export {
   type Checkpoint,
   checkpointText,
@@ -177,19 +177,19 @@ export {
   signNote,
   splitNotes,
 } from './checkpoint.ts';
-export { checking, provideChecking, Type } from './schema.ts';
-export { type Continuation, fleetRoot, judgeCheckpoint, type Judged, type Sighting } from './witness.ts';
+export { validatorLibrary, provideValidatorLibrary, Type } from './schema.ts';
+export { type Continuation, fleetRoot, judgeCheckpoint, type CheckpointVerdict, type SeenCheckpoint } from './witness.ts';
 export {
-  isRecord,
-  Meeting,
-  type MeetingSelf,
-  type MeetingStep,
-  type Met,
+  isSetupRecord,
+  ConnectionSetup,
+  type ConnectionSetupOptions,
+  type ConnectionSetupStep,
+  type EstablishedConnection,
   RECORD_BYTES_MAX,
   refusalRecord,
-  toldRefusal,
+  parseRefusalRecord,
 } from './meeting.ts';
-export { Speakers, type SpeakersOptions } from './speakers.ts';
+export { SenderAuthenticator, type SenderAuthenticatorOptions } from './speakers.ts';
 export {
   authorityProblem,
   HALT_SCOPES,
@@ -207,13 +207,13 @@ export {
   signHaltOrder,
   withAncestors,
   ANY_KEY,
-  rolesOf,
+  signerRoles,
 } from './halt-order.ts';
-export { type Confirmed, type HaltInForce, HaltLog } from './halt-log.ts';
+export { type ResumeConfirmations, type HaltInForce, HaltLog } from './halt-log.ts';
 export { type KeyFact, KeyHistory } from './key-history.ts';
 export { metricHeader } from './metric-help.ts';
 export { type TaskReading, READINGS } from './task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
 export { described } from './described.ts';
 export { userKey, userHash, looksShortened, SHORTENED_ID } from './user-key.ts';
-export { fieldsOf } from './json-schema.ts';
+export { schemaFieldNames } from './json-schema.ts';

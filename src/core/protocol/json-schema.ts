@@ -25,7 +25,7 @@ export interface Bundle {
 const DEPTH_MAX = 200;
 
 /** Keywords whose value is one schema. The next lists have those with an array of schemas, a map of schemas, and definitions. */
-export const ONE: readonly string[] = [
+export const SCHEMA_KEYWORDS: readonly string[] = [
   'items',
   'additionalProperties',
   'propertyNames',
@@ -38,9 +38,9 @@ export const ONE: readonly string[] = [
   'unevaluatedProperties',
   'additionalItems',
 ];
-export const MANY: readonly string[] = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
-export const NAMED: readonly string[] = ['properties', 'patternProperties', 'dependentSchemas'];
-export const HOLDERS: readonly string[] = ['$defs', 'definitions'];
+export const SCHEMA_LIST_KEYWORDS: readonly string[] = ['allOf', 'anyOf', 'oneOf', 'prefixItems'];
+export const SCHEMA_MAP_KEYWORDS: readonly string[] = ['properties', 'patternProperties', 'dependentSchemas'];
+export const DEFINITION_KEYWORDS: readonly string[] = ['$defs', 'definitions'];
 
 export function isSchemaObject(value: unknown): value is SchemaObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
@@ -49,7 +49,7 @@ export function isSchemaObject(value: unknown): value is SchemaObject {
 const isSchema = (value: unknown): value is JsonSchema => typeof value === 'boolean' || isSchemaObject(value);
 
 /** The names of the top-level fields, including those in the branches of a union or an intersection. */
-export function fieldsOf(schema: unknown): readonly string[] {
+export function schemaFieldNames(schema: unknown): readonly string[] {
   const visit = (part: unknown, refsLeft: number): readonly string[] => {
     if (!isSchemaObject(part)) return [];
     const { properties, $ref, allOf, anyOf, oneOf } = part;
@@ -79,7 +79,7 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
     return Object.fromEntries(entries) as SchemaObject;
   };
   for (const [keyword, value] of Object.entries(schema)) {
-    if (HOLDERS.includes(keyword)) continue;
+    if (DEFINITION_KEYWORDS.includes(keyword)) continue;
     if (keyword === 'items' && Array.isArray(value)) {
       set(
         'prefixItems',
@@ -92,13 +92,13 @@ export function mapSchemas(schema: SchemaObject, map: (part: JsonSchema, keyword
       const schemas = Object.entries(value).filter(([, each]) => !Array.isArray(each));
       if (lists.length > 0) set('dependentRequired', Object.fromEntries(lists));
       if (schemas.length > 0) set('dependentSchemas', record(Object.fromEntries(schemas), 'dependentSchemas'));
-    } else if (ONE.includes(keyword) && isSchema(value)) set(keyword, map(value, keyword));
-    else if (MANY.includes(keyword) && Array.isArray(value))
+    } else if (SCHEMA_KEYWORDS.includes(keyword) && isSchema(value)) set(keyword, map(value, keyword));
+    else if (SCHEMA_LIST_KEYWORDS.includes(keyword) && Array.isArray(value))
       set(
         keyword,
         value.map((part) => (isSchema(part) ? map(part, keyword) : part)),
       );
-    else if (NAMED.includes(keyword) && isSchemaObject(value)) set(keyword, record(value, keyword));
+    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) && isSchemaObject(value)) set(keyword, record(value, keyword));
     else set(keyword, value);
   }
   return out;
@@ -116,10 +116,10 @@ export function bundle(schema: unknown): Bundle {
   let malformed = isSchema(source) ? null : 'it is not a schema: expected an object, true or false';
   const copy = (part: JsonSchema): JsonSchema => {
     if (typeof part === 'boolean') return part;
-    malformed ??= shapeFault(part);
+    malformed ??= findMalformedKeyword(part);
     for (const keyword of ['$dynamicRef', '$recursiveRef'])
       if (part[keyword] !== undefined) trouble.add(`${keyword} is resolved dynamically and cannot be compared`);
-    const out = withoutNeighbours(mapSchemas(part, copy));
+    const out = simplifyUnevaluated(mapSchemas(part, copy));
     if (typeof part.$ref !== 'string') return without(out, ['$id', '$anchor', '$dynamicAnchor', '$schema']);
     const siblings = Object.keys(out).length > 1;
     if (siblings && /draft-0[3-7]/.test(String(isSchemaObject(source) ? source.$schema : '')))
@@ -152,7 +152,7 @@ export function bundle(schema: unknown): Bundle {
   };
 
   const root = isSchema(source) ? copy(source) : true;
-  if (malformed === null && circular(root, defs)) malformed = 'a $ref is circular';
+  if (malformed === null && hasReferenceCycle(root, defs)) malformed = 'a $ref is circular';
   return { root, defs, trouble: [...trouble], malformed };
 }
 
@@ -162,7 +162,7 @@ const IN_PLACE = ['allOf', 'anyOf', 'oneOf', 'if', 'dependentSchemas', '$ref', '
  * Rewrites `unevaluated*` as `additionalProperties` or `items` if no combinator or reference applies to the same value. The
  * meaning is the same, and the checker supports those keywords.
  */
-function withoutNeighbours(schema: SchemaObject): SchemaObject {
+function simplifyUnevaluated(schema: SchemaObject): SchemaObject {
   if (IN_PLACE.some((keyword) => schema[keyword] !== undefined)) return schema;
   const { unevaluatedProperties, unevaluatedItems, ...rest } = schema;
   const out: Record<string, unknown> = rest;
@@ -174,27 +174,27 @@ function withoutNeighbours(schema: SchemaObject): SchemaObject {
 }
 
 /** Describes the first validation keyword whose value is malformed, or returns null. */
-export function shapeFault(part: SchemaObject): string | null {
+export function findMalformedKeyword(part: SchemaObject): string | null {
   for (const [keyword, value] of Object.entries(part)) {
     const [list, record] = [Array.isArray(value), isSchemaObject(value)];
     let fits = true;
-    if (ONE.includes(keyword)) fits = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
-    else if (MANY.includes(keyword)) fits = list && (value as unknown[]).every(isSchema);
-    else if (NAMED.includes(keyword) || HOLDERS.includes(keyword))
+    if (SCHEMA_KEYWORDS.includes(keyword)) fits = isSchema(value) || (keyword === 'items' && list && (value as unknown[]).every(isSchema));
+    else if (SCHEMA_LIST_KEYWORDS.includes(keyword)) fits = list && (value as unknown[]).every(isSchema);
+    else if (SCHEMA_MAP_KEYWORDS.includes(keyword) || DEFINITION_KEYWORDS.includes(keyword))
       fits = record && Object.values(value as object).every(isSchema);
     else if (keyword === 'required') fits = list && (value as unknown[]).every((name) => typeof name === 'string');
     else if (keyword === 'enum') fits = list;
-    else if (COUNTS.includes(keyword)) fits = typeof value === 'number' && value >= 0;
-    else if (NUMBERS.includes(keyword)) fits = typeof value === 'number';
+    else if (COUNT_KEYWORDS.includes(keyword)) fits = typeof value === 'number' && value >= 0;
+    else if (NUMBER_KEYWORDS.includes(keyword)) fits = typeof value === 'number';
     else if (keyword === 'multipleOf') fits = typeof value === 'number' && value > 0;
-    else if (WORDS.includes(keyword)) fits = typeof value === 'string';
+    else if (STRING_KEYWORDS.includes(keyword)) fits = typeof value === 'string';
     else if (keyword === 'type') fits = [value].flat().every((name) => TYPES.includes(name as string));
     if (!fits) return `${keyword}: ${JSON.stringify(value)?.slice(0, 60)} is not a valid value for this keyword`;
   }
   return null;
 }
 
-export const COUNTS: readonly string[] = [
+export const COUNT_KEYWORDS: readonly string[] = [
   'minLength',
   'maxLength',
   'minItems',
@@ -204,12 +204,12 @@ export const COUNTS: readonly string[] = [
   'minContains',
   'maxContains',
 ];
-export const NUMBERS: readonly string[] = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum'];
-const WORDS = ['pattern', 'format', '$ref', '$anchor', '$id'];
+export const NUMBER_KEYWORDS: readonly string[] = ['minimum', 'maximum', 'exclusiveMinimum', 'exclusiveMaximum'];
+const STRING_KEYWORDS = ['pattern', 'format', '$ref', '$anchor', '$id'];
 const TYPES = ['null', 'boolean', 'integer', 'number', 'string', 'array', 'object'];
 
 /** Whether references form a cycle without descending into the value, which would make a validator loop forever. */
-function circular(root: JsonSchema, defs: Bundle['defs']): boolean {
+function hasReferenceCycle(root: JsonSchema, defs: Bundle['defs']): boolean {
   const done = new Set<JsonSchema>();
   const open = new Set<JsonSchema>();
   const visit = (part: JsonSchema): boolean => {
@@ -265,7 +265,7 @@ function namedParts(source: JsonSchema, trouble: Set<string>): Map<string, JsonS
         trouble.add(`$id ${part.$id} changes the base of the references inside it`);
     }
     mapSchemas(part, (each) => (visit(each, false), each));
-    for (const holder of HOLDERS) {
+    for (const holder of DEFINITION_KEYWORDS) {
       const held = part[holder];
       if (isSchemaObject(held)) for (const each of Object.values(held)) if (isSchema(each)) visit(each, false);
     }

@@ -31,7 +31,7 @@ export class KeyHistory {
 
   /** Applies the next entry, which was written at `at`. Returns why it is invalid, or null. */
   next(body: Uint8Array, at: Millis): string | null {
-    const fact = factOf(body);
+    const fact = parseKeyFact(body);
     if (fact === null) return 'it is not a key record';
     if ('checkpoints' in fact) {
       this.checkpoints = fact.checkpoints;
@@ -54,7 +54,7 @@ export class KeyHistory {
   }
 }
 
-function factOf(body: Uint8Array): KeyFact | null {
+function parseKeyFact(body: Uint8Array): KeyFact | null {
   try {
     const value: unknown = JSON.parse(fromUtf8(body));
     if (typeof value !== 'object' || value === null) return null;

@@ -13,7 +13,7 @@
  */
 import { assert, type Millis } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
-import { keyIdOf, keyText, type SigningContext, verifyIn } from './keys.ts';
+import { computeKeyId, keyText, type SigningContext, verifyInContext } from './keys.ts';
 import { type Membership, membershipSigner, newKeyId, readMembership } from './membership.ts';
 import type { Refusal } from './refusal.ts';
 
@@ -70,7 +70,7 @@ export class KeyRing {
   readonly #overlap: Millis;
   readonly #entries: Map<string, Entry> = new Map();
   /** All keys of each member that has had a key revoked. */
-  readonly #suspects = new Map<string, Entry[]>();
+  readonly #keysOfRevokedMembers = new Map<string, Entry[]>();
 
   /**
    * `authorities` are the configured roots of trust, which alone can admit members. `overlap` must be at least the longest TTL
@@ -85,7 +85,7 @@ export class KeyRing {
 
   /** Adds a configured authority, trusted from `from` on. */
   trust({ name, publicKey }: Authority, from: Millis): void {
-    const id = keyText(keyIdOf(publicKey, this.#crypto));
+    const id = keyText(computeKeyId(publicKey, this.#crypto));
     if (this.#entries.has(id)) return;
     this.#entries.set(id, {
       member: name,
@@ -118,47 +118,47 @@ export class KeyRing {
     const signerId = membershipSigner(bytes);
     if (signerId === null) return { reason: 'invalid', detail: `malformed membership record (${bytes.length} bytes)` };
     const signer = this.#entries.get(keyText(signerId));
-    if (signer === undefined || stateOf(signer, at) !== 'active') {
-      const state = signer === undefined ? 'unknown' : stateOf(signer, at);
+    if (signer === undefined || keyStateAt(signer, at) !== 'active') {
+      const state = signer === undefined ? 'unknown' : keyStateAt(signer, at);
       return { reason: 'bad-signature', detail: `membership record signed by key ${keyText(signerId)}, which is ${state}` };
     }
     const read = readMembership(bytes, signer.publicKey, this.#crypto);
     if (!('record' in read)) return { reason: 'bad-signature', detail: `membership record: ${read.why}` };
-    return this.#fold(read.record, signer, at);
+    return this.#applyRecord(read.record, signer, at);
   }
 
-  #fold(record: Membership, signer: Entry, at: Millis): Refusal | null {
+  #applyRecord(record: Membership, signer: Entry, at: Millis): Refusal | null {
     const { kind, member, from, until } = record;
     if (kind === 'revoked') {
       const entry = this.#entries.get(keyText(record.about));
-      if (entry === undefined || entry.member !== member) return no('not-found', `${member} has no key ${keyText(record.about)}`);
+      if (entry === undefined || entry.member !== member) return refuse('not-found', `${member} has no key ${keyText(record.about)}`);
       if (!signer.authority && (signer.member !== member || entry.authority)) {
-        return no('denied', `${signer.member} may not revoke a key of ${member}`);
+        return refuse('denied', `${signer.member} may not revoke a key of ${member}`);
       }
       const since = signer.authority ? from : Math.max(from, at); // only an authority may backdate a revocation
-      if (entry.revokedFrom <= since) return no('duplicate', `key ${keyText(record.about)} of ${member} is already revoked`);
+      if (entry.revokedFrom <= since) return refuse('duplicate', `key ${keyText(record.about)} of ${member} is already revoked`);
       entry.revokedFrom = since; // a revocation can only move earlier
-      if (!this.#suspects.has(member))
-        this.#suspects.set(
+      if (!this.#keysOfRevokedMembers.has(member))
+        this.#keysOfRevokedMembers.set(
           member,
           [...this.#entries.values()].filter((each) => each.member === member),
         );
       return null;
     }
     const id = keyText(newKeyId(record, this.#crypto));
-    if (this.#entries.has(id)) return no('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is already registered`);
-    if (this.#entries.size >= KEYS_MAX) return no('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
+    if (this.#entries.has(id)) return refuse('duplicate', `key ${id} of ${this.#entries.get(id)!.member} is already registered`);
+    if (this.#entries.size >= KEYS_MAX) return refuse('overloaded', `the key ring is full (${KEYS_MAX} keys): create a new realm`);
     const start = Math.max(from, at); // a key cannot become active before it is logged
     if (until <= start || until - start > KEY_LIFE_MAX) {
-      return no('invalid', `a key of ${member} is valid from ${start} to ${until}, but the limit is ${KEY_LIFE_MAX} ms`);
+      return refuse('invalid', `a key of ${member} is valid from ${start} to ${until}, but the limit is ${KEY_LIFE_MAX} ms`);
     }
-    if (kind === 'admitted' && !signer.authority) return no('denied', `${signer.member} may not admit ${member}`);
+    if (kind === 'admitted' && !signer.authority) return refuse('denied', `${signer.member} may not admit ${member}`);
     if (kind === 'succeeded') {
       const previous = this.#entries.get(keyText(record.about));
       if (previous !== signer || signer.member !== member || signer.authority) {
-        return no('denied', `${signer.member} may not rotate a key of ${member}`);
+        return refuse('denied', `${signer.member} may not rotate a key of ${member}`);
       }
-      if (signer.succeeded) return no('conflict', `key ${keyText(record.about)} of ${member} already has a successor`);
+      if (signer.succeeded) return refuse('conflict', `key ${keyText(record.about)} of ${member} already has a successor`);
       signer.succeeded = true;
       signer.until = Math.min(signer.until, start);
     }
@@ -171,7 +171,7 @@ export class KeyRing {
       succeeded: false,
       authority: false,
     });
-    this.#suspects.get(member)?.push(this.#entries.get(id)!);
+    this.#keysOfRevokedMembers.get(member)?.push(this.#entries.get(id)!);
     return null;
   }
 
@@ -181,13 +181,13 @@ export class KeyRing {
     time: Millis,
   ): { readonly member: string; readonly publicKey: Uint8Array; readonly state: KeyState } | null {
     const entry = this.#entries.get(keyText(id));
-    return entry === undefined ? null : { member: entry.member, publicKey: entry.publicKey.slice(), state: stateOf(entry, time) };
+    return entry === undefined ? null : { member: entry.member, publicKey: entry.publicKey.slice(), state: keyStateAt(entry, time) };
   }
 
   /** When the key became active, or null if it is not active at `time`. */
   activeSince(id: Uint8Array, time: Millis): Millis | null {
     const entry = this.#entries.get(keyText(id));
-    return entry !== undefined && stateOf(entry, time) === 'active' ? entry.from : null;
+    return entry !== undefined && keyStateAt(entry, time) === 'active' ? entry.from : null;
   }
 
   memberOf(id: Uint8Array): string | null {
@@ -201,18 +201,18 @@ export class KeyRing {
 
   /** Whether any key has been revoked. If not, `isOut` is false for every member. */
   get hasRevoked(): boolean {
-    return this.#suspects.size > 0;
+    return this.#keysOfRevokedMembers.size > 0;
   }
 
   /** Whether the member is locked out: one of its keys was revoked, and none of the others is still accepted at `at`. */
   isOut(member: string, at: Millis): boolean {
-    return this.#suspects.get(member)?.every((entry) => at >= entry.revokedFrom || at >= entry.until + this.#overlap) === true;
+    return this.#keysOfRevokedMembers.get(member)?.every((entry) => at >= entry.revokedFrom || at >= entry.until + this.#overlap) === true;
   }
 
   /** Whether the key may start something new, such as a session. It must be active, with a tolerance of `SKEW`. */
   isActive(id: Uint8Array, at: Millis): boolean {
     const entry = this.#entries.get(keyText(id));
-    return entry !== undefined && stateOf(entry, at) !== 'revoked' && at >= entry.from - SKEW && at < entry.until + SKEW;
+    return entry !== undefined && keyStateAt(entry, at) !== 'revoked' && at >= entry.from - SKEW && at < entry.until + SKEW;
   }
 
   /**
@@ -221,41 +221,41 @@ export class KeyRing {
    */
   accepts(id: Uint8Array, at: Millis): Refusal | null {
     const entry = this.#entries.get(keyText(id));
-    return entry === undefined ? no('bad-signature', `key ${keyText(id)} is unknown`) : this.#refuses(entry, id, at);
+    return entry === undefined ? refuse('bad-signature', `key ${keyText(id)} is unknown`) : this.#checkAccepted(entry, id, at);
   }
 
   /** Checks `accepts`, and then verifies the 64-byte signature over `bytes` in this context. Never throws. */
   verify(id: Uint8Array, context: SigningContext, bytes: Uint8Array, signature: Uint8Array, at: Millis): Refusal | null {
     const entry = this.#entries.get(keyText(id));
-    if (entry === undefined) return no('bad-signature', `key ${keyText(id)} is unknown`);
-    const refused = this.#refuses(entry, id, at);
+    if (entry === undefined) return refuse('bad-signature', `key ${keyText(id)} is unknown`);
+    const refused = this.#checkAccepted(entry, id, at);
     if (refused !== null) return refused;
-    if (verifyIn(context, bytes, signature, entry.publicKey, this.#crypto)) return null;
-    return no('bad-signature', `the ${context} signature of ${entry.member} is invalid`);
+    if (verifyInContext(context, bytes, signature, entry.publicKey, this.#crypto)) return null;
+    return refuse('bad-signature', `the ${context} signature of ${entry.member} is invalid`);
   }
 
-  #refuses(entry: Entry, id: Uint8Array, at: Millis): Refusal | null {
-    const whose = `key ${keyText(id)} of ${entry.member}`;
-    switch (stateOf(entry, at)) {
+  #checkAccepted(entry: Entry, id: Uint8Array, at: Millis): Refusal | null {
+    const keyLabel = `key ${keyText(id)} of ${entry.member}`;
+    switch (keyStateAt(entry, at)) {
       case 'active':
         return null;
       case 'pending':
-        return at >= entry.from - SKEW ? null : no('bad-signature', `${whose} is not active for another ${entry.from - at} ms`);
+        return at >= entry.from - SKEW ? null : refuse('bad-signature', `${keyLabel} is not active for another ${entry.from - at} ms`);
       case 'verify-only':
         if (at < entry.until + this.#overlap) return null;
-        return no('expired', `${whose} expired ${at - entry.until} ms ago: sign with its successor`);
+        return refuse('expired', `${keyLabel} expired ${at - entry.until} ms ago: sign with its successor`);
       case 'revoked':
-        return no('bad-signature', `${whose} was revoked`);
+        return refuse('bad-signature', `${keyLabel} was revoked`);
     }
   }
 }
 
-function stateOf(entry: Entry, time: Millis): KeyState {
+function keyStateAt(entry: Entry, time: Millis): KeyState {
   if (time >= entry.revokedFrom) return 'revoked';
   if (time < entry.from) return 'pending';
   return time < entry.until ? 'active' : 'verify-only';
 }
 
-function no(reason: Refusal['reason'], detail: string): Refusal {
+function refuse(reason: Refusal['reason'], detail: string): Refusal {
   return { reason, detail };
 }

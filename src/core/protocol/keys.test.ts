@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { hex, utf8 } from '../kernel/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
-import { isPrincipal, KeyChain, SeedSigner, type SigningContext, verifyIn } from './keys.ts';
+import { isPrincipal, KeyChain, SeedSigner, type SigningContext, verifyInContext } from './keys.ts';
 
 const { crypto } = await openCrypto();
 const SEED = new Uint8Array(32).fill(7);
@@ -66,9 +66,9 @@ describe('a signature', () => {
         fc.constantFrom(...CONTEXTS),
         (bytes, as, read) => {
           const signature = key!.sign(as, bytes);
-          expect(verifyIn(read, bytes, signature, key!.publicKey, crypto)).toBe(as === read);
-          expect(verifyIn(as, bytes, signature, other!.publicKey, crypto)).toBe(false);
-          expect(verifyIn(as, Uint8Array.of(...bytes, 0), signature, key!.publicKey, crypto)).toBe(false);
+          expect(verifyInContext(read, bytes, signature, key!.publicKey, crypto)).toBe(as === read);
+          expect(verifyInContext(as, bytes, signature, other!.publicKey, crypto)).toBe(false);
+          expect(verifyInContext(as, Uint8Array.of(...bytes, 0), signature, key!.publicKey, crypto)).toBe(false);
         },
       ),
       { numRuns: 100 },

@@ -54,7 +54,7 @@ export function isPrincipal(name: string): boolean {
 }
 
 /** The first 16 bytes of SHA-256 of the public key. */
-export function keyIdOf(publicKey: Uint8Array, primitives: Crypto): Uint8Array {
+export function computeKeyId(publicKey: Uint8Array, primitives: Crypto): Uint8Array {
   return primitives.hash(publicKey).slice(0, KEY_ID_BYTES);
 }
 
@@ -68,7 +68,7 @@ export class SeedSigner implements Signer {
 
   constructor(seed: Uint8Array, primitives: Crypto) {
     const { publicKey, secretKey } = primitives.keyPair(seed);
-    this.id = keyIdOf(publicKey, primitives);
+    this.id = computeKeyId(publicKey, primitives);
     this.publicKey = publicKey;
     this.#secretKey = secretKey;
     this.#crypto = primitives;
@@ -76,7 +76,7 @@ export class SeedSigner implements Signer {
 
   sign(context: SigningContext, bytes: Uint8Array): Uint8Array {
     assert(!this.#wiped, `key ${keyText(this.id)} was wiped and can no longer sign`);
-    return this.#crypto.sign(this.#secretKey, covered(context, bytes, this.#crypto));
+    return this.#crypto.sign(this.#secretKey, signedBytes(context, bytes, this.#crypto));
   }
 
   wipe(): void {
@@ -86,19 +86,19 @@ export class SeedSigner implements Signer {
 }
 
 /** Verifies a signature in a context. It does not check that the key is authorized, which `KeyRing` does. Never throws. */
-export function verifyIn(
+export function verifyInContext(
   context: SigningContext,
   bytes: Uint8Array,
   signature: Uint8Array,
   publicKey: Uint8Array,
   primitives: Crypto,
 ): boolean {
-  return primitives.verify(publicKey, covered(context, bytes, primitives), signature);
+  return primitives.verify(publicKey, signedBytes(context, bytes, primitives), signature);
 }
 
 const PREFIXES = new Map<SigningContext, Uint8Array>();
 
-function covered(context: SigningContext, bytes: Uint8Array, primitives: Crypto): Uint8Array {
+function signedBytes(context: SigningContext, bytes: Uint8Array, primitives: Crypto): Uint8Array {
   let prefix = PREFIXES.get(context);
   if (prefix === undefined) PREFIXES.set(context, (prefix = utf8(`skein/${context}/1\0`)));
   return concat(prefix, primitives.hash(bytes));
@@ -125,8 +125,8 @@ export class KeyChain {
       `generation ${generation} is not a 32-bit unsigned integer`,
     );
     assert(!this.#wiped, 'the seed of this host was wiped, so no more keys can be derived');
-    const place = `${generation} ${member}`;
-    const known = this.#keys.get(place);
+    const cacheKey = `${generation} ${member}`;
+    const known = this.#keys.get(cacheKey);
     if (known !== undefined) return known;
     const number = new Uint8Array(4);
     new DataView(number.buffer).setUint32(0, generation);
@@ -134,7 +134,7 @@ export class KeyChain {
     const key = new SeedSigner(seed, this.#crypto);
     seed.fill(0);
     if (this.#keys.size >= KEYS_MAX) this.#keys.delete(this.#keys.keys().next().value!);
-    this.#keys.set(place, key);
+    this.#keys.set(cacheKey, key);
     return key;
   }
 

@@ -20,10 +20,10 @@ export const LEASE_LIFE: Millis = 2000;
 export const LEASE_PERIOD: Millis = 500;
 /** A host whose clock error bound exceeds this must renew by request. */
 export const CLOCK_BOUND_MAX: Millis = 250;
-const QUESTIONS_MAX = 8; // unanswered requests to remember: four seconds' worth, twice the lease's lifetime
+const PENDING_REQUESTS_MAX = 8; // unanswered requests to remember: four seconds' worth, twice the lease's lifetime
 
 /** The issuer's broadcast or reply. It is signed with the issuer's key when it is sent over a network. */
-export interface LeaseWord {
+export interface LeaseAnnouncement {
   /** When the issuer read the log, on the issuer's clock. */
   readonly readAt: Millis;
   /** The latest epoch that the issuer had read. */
@@ -31,10 +31,10 @@ export interface LeaseWord {
 }
 
 export class LeaseKeeper {
-  readonly #asked = new Map<number, MonotonicMillis>();
+  readonly #requestTimes = new Map<number, MonotonicMillis>();
   #lease: PermissionLease | null = null;
-  #question = 0;
-  #askedAt = -Infinity;
+  #lastRequest = 0;
+  #lastRequestAt = -Infinity;
 
   get lease(): PermissionLease | null {
     return this.#lease;
@@ -44,28 +44,28 @@ export class LeaseKeeper {
    * Returns the number of a new request if one is due. Returns null if the clock is accurate enough for broadcasts, or the last
    * request was recent.
    */
-  ask(boundMs: Millis, monotonic: MonotonicMillis): number | null {
-    return boundMs <= CLOCK_BOUND_MAX || monotonic - this.#askedAt < LEASE_PERIOD ? null : this.question(monotonic);
+  requestIfDue(boundMs: Millis, monotonic: MonotonicMillis): number | null {
+    return boundMs <= CLOCK_BOUND_MAX || monotonic - this.#lastRequestAt < LEASE_PERIOD ? null : this.startRequest(monotonic);
   }
 
   /** Starts a request unconditionally and returns its number. */
-  question(monotonic: MonotonicMillis): number {
-    this.#askedAt = monotonic;
-    this.#question += 1;
-    this.#asked.set(this.#question, monotonic);
-    if (this.#asked.size > QUESTIONS_MAX) this.#asked.delete(this.#asked.keys().next().value!);
-    return this.#question;
+  startRequest(monotonic: MonotonicMillis): number {
+    this.#lastRequestAt = monotonic;
+    this.#lastRequest += 1;
+    this.#requestTimes.set(this.#lastRequest, monotonic);
+    if (this.#requestTimes.size > PENDING_REQUESTS_MAX) this.#requestTimes.delete(this.#requestTimes.keys().next().value!);
+    return this.#lastRequest;
   }
 
-  answered(question: number, { epoch }: Pick<LeaseWord, 'epoch'>): void {
-    const asked = this.#asked.get(question);
-    if (asked === undefined) return; // an evicted or unknown request
-    this.#asked.delete(question);
-    this.#grant(asked + LEASE_LIFE, epoch);
+  onReply(request: number, { epoch }: Pick<LeaseAnnouncement, 'epoch'>): void {
+    const sentAt = this.#requestTimes.get(request);
+    if (sentAt === undefined) return; // an evicted or unknown request
+    this.#requestTimes.delete(request);
+    this.#grant(sentAt + LEASE_LIFE, epoch);
   }
 
   /** Renews the lease from a broadcast. `now` is this host's clock, which differs from the issuer's by at most `boundMs`. */
-  heard({ readAt, epoch }: LeaseWord, boundMs: Millis, now: Millis, monotonic: MonotonicMillis): void {
+  onBroadcast({ readAt, epoch }: LeaseAnnouncement, boundMs: Millis, now: Millis, monotonic: MonotonicMillis): void {
     if (boundMs > CLOCK_BOUND_MAX) return;
     this.#grant(monotonic + Math.min(LEASE_LIFE, readAt + LEASE_LIFE - boundMs - now), epoch);
   }

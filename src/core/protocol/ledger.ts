@@ -73,19 +73,19 @@ export type Hash = (bytes: Uint8Array) => Uint8Array;
 export function encodeLedgerHeader(header: LedgerHeader): Uint8Array {
   const bytes = new Uint8Array(LEDGER_HEADER_BYTES);
   const view = new DataView(bytes.buffer);
-  writeOpening(bytes, view, header);
+  writeIncarnationFields(bytes, view, header);
   const ids = new Uint8Array(32);
   ids.set(idBytes(header.id, 16));
   if (header.causation !== null) ids.set(idBytes(header.causation, 16), 16);
-  writeFact(bytes, view, { ...header, kind: LEDGER_KINDS[header.kind], ids }, header.bodyLength);
+  writeEntryFields(bytes, view, { ...header, kind: LEDGER_KINDS[header.kind], ids }, header.bodyLength);
   return bytes;
 }
 
 /** The header fields that are the same for all entries of one host incarnation. */
-export type LedgerOpening = Pick<LedgerHeader, 'incarnation' | 'host' | 'realmHash'>;
+export type LedgerIncarnationFields = Pick<LedgerHeader, 'incarnation' | 'host' | 'realmHash'>;
 
 /** The header fields that differ between entries. */
-export interface LedgerFact {
+export interface LedgerEntryFields {
   /** As in `LEDGER_KINDS`. */
   readonly kind: number;
   readonly time: Millis;
@@ -95,8 +95,8 @@ export interface LedgerFact {
   readonly ids: Uint8Array;
 }
 
-function writeOpening(bytes: Uint8Array, view: DataView, { incarnation, host, realmHash }: LedgerOpening): void {
-  field('incarnation', incarnation, 0xffff_ffff);
+function writeIncarnationFields(bytes: Uint8Array, view: DataView, { incarnation, host, realmHash }: LedgerIncarnationFields): void {
+  assertFieldFits('incarnation', incarnation, 0xffff_ffff);
   assert(realmHash.length >= 16, `a realm hash of ${realmHash.length} bytes is shorter than 16`);
   view.setUint8(0, 1);
   view.setUint32(32, incarnation);
@@ -104,11 +104,11 @@ function writeOpening(bytes: Uint8Array, view: DataView, { incarnation, host, re
   bytes.set(realmHash.subarray(0, 16), 80);
 }
 
-function writeFact(bytes: Uint8Array, view: DataView, fact: LedgerFact, bodyLength: number): void {
-  field('body length', bodyLength, LEDGER_BODY_BYTES_MAX);
-  field('index', fact.index, Number.MAX_SAFE_INTEGER);
-  field('time', fact.time, Number.MAX_SAFE_INTEGER);
-  field('commit sequence', fact.commit, Number.MAX_SAFE_INTEGER);
+function writeEntryFields(bytes: Uint8Array, view: DataView, fact: LedgerEntryFields, bodyLength: number): void {
+  assertFieldFits('body length', bodyLength, LEDGER_BODY_BYTES_MAX);
+  assertFieldFits('index', fact.index, Number.MAX_SAFE_INTEGER);
+  assertFieldFits('time', fact.time, Number.MAX_SAFE_INTEGER);
+  assertFieldFits('commit sequence', fact.commit, Number.MAX_SAFE_INTEGER);
   view.setUint8(1, fact.kind);
   view.setUint32(4, bodyLength);
   setUint64(view, 8, fact.index);
@@ -124,12 +124,12 @@ export class LedgerWriter {
   readonly #header = new Uint8Array(LEDGER_HEADER_BYTES);
   readonly #view: DataView = new DataView(this.#header.buffer);
 
-  constructor(opening: LedgerOpening) {
-    writeOpening(this.#header, this.#view, opening);
+  constructor(opening: LedgerIncarnationFields) {
+    writeIncarnationFields(this.#header, this.#view, opening);
   }
 
-  write(fact: LedgerFact, bodyLength: number): Uint8Array {
-    writeFact(this.#header, this.#view, fact, bodyLength);
+  write(fact: LedgerEntryFields, bodyLength: number): Uint8Array {
+    writeEntryFields(this.#header, this.#view, fact, bodyLength);
     return this.#header;
   }
 }
@@ -140,13 +140,13 @@ const KIND_NAMES: ReadonlyMap<number, LedgerKind> = new Map(
 const NO_ID = '0'.repeat(32);
 
 /** Reads a header's kind number (see `LEDGER_KINDS`) without decoding the rest. */
-export function ledgerKindOf(header: Uint8Array, at = 0): number {
+export function readLedgerKind(header: Uint8Array, at = 0): number {
   return header[at + 1] ?? 0;
 }
 
 /** Returns null if the bytes are not a valid header. */
 export function decodeLedgerHeader(bytes: Uint8Array): LedgerHeader | null {
-  const kind = KIND_NAMES.get(ledgerKindOf(bytes));
+  const kind = KIND_NAMES.get(readLedgerKind(bytes));
   if (bytes.length !== LEDGER_HEADER_BYTES || bytes[0] !== 1 || kind === undefined) return null;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const causation = hex(bytes.subarray(56, 72));
@@ -170,7 +170,7 @@ function setUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, value % 0x1_0000_0000);
 }
 
-function field(name: string, value: number, max: number): void {
+function assertFieldFits(name: string, value: number, max: number): void {
   if (Number.isInteger(value) && value >= 0 && value <= max) return; // hot path: return before the message is built
   assert(false, `a ledger header cannot hold the ${name} ${value}: 0..${max}`);
 }
@@ -187,7 +187,7 @@ const scratch = new Uint8Array(LEDGER_LEAF_BYTES); // its first byte stays 0, th
 const CHAIN_PREFIX = new Uint8Array([0x02]); // 0x01 is taken by the Merkle log's inner nodes
 
 export function ledgerLeaf(header: Uint8Array, body: Uint8Array, hash: Hash): Uint8Array {
-  return ledgerLeafOfHash(header, hash(body), hash);
+  return ledgerLeafFromHash(header, hash(body), hash);
 }
 
 /** Builds the inputs of the leaf hashes for a batch, `LEDGER_LEAF_BYTES` each, from concatenated headers and body hashes. */
@@ -203,7 +203,7 @@ export function ledgerLeafInputs(headers: Uint8Array, bodyHashes: Uint8Array): U
 }
 
 /** Computes a leaf from the body's hash, which is kept when the body is erased. */
-export function ledgerLeafOfHash(header: Uint8Array, bodyHash: Uint8Array, hash: Hash): Uint8Array {
+export function ledgerLeafFromHash(header: Uint8Array, bodyHash: Uint8Array, hash: Hash): Uint8Array {
   if (header.length !== LEDGER_HEADER_BYTES || bodyHash.length !== LEDGER_HASH_BYTES)
     return hash(concat(LEAF_PREFIX, header, bodyHash)); // a damaged entry; its hash only has to mismatch
   scratch.set(header, 1);
@@ -215,7 +215,7 @@ export function ledgerLeafOfHash(header: Uint8Array, bodyHash: Uint8Array, hash:
  * The entry indexes that the body of an `erasure` entry lists (`{"erased":[3,4],...}`). Their bodies are erased in the
  * transaction that writes it. Only indexes below `own`, the entry's own index, are returned.
  */
-export function erasedBy(body: Uint8Array, own: number): readonly number[] {
+export function erasedIndexes(body: Uint8Array, own: number): readonly number[] {
   let value: unknown;
   try {
     value = JSON.parse(fromUtf8(body));
@@ -228,7 +228,7 @@ export function erasedBy(body: Uint8Array, own: number): readonly number[] {
 }
 
 /** What a proof needs of an entry: its leaf, and the inner nodes that it completes from level 1 up, 32 bytes each. */
-export interface LedgerPlace {
+export interface LedgerProofData {
   readonly leaf: Uint8Array;
   readonly nodes: Uint8Array;
 }
@@ -237,7 +237,7 @@ export interface LedgerPlace {
  * Returns a function that reads Merkle nodes from the entries that completed them. It throws `InvariantError` if an entry lacks
  * its nodes.
  */
-export function ledgerNodes(place: (index: number) => LedgerPlace): ReadMerkleNode {
+export function ledgerNodes(place: (index: number) => LedgerProofData): ReadMerkleNode {
   return (level, index) => {
     let width = 1;
     for (let i = 0; i < level; i++) width *= 2;

@@ -22,7 +22,7 @@ export const LIST_MAX = 64;
 /** The total size of an envelope's names in UTF-8 bytes, which must fit a 16-bit field. */
 export const NAMES_BYTES_MAX = 0xffff;
 /** The largest time, duration or counter in an envelope. As milliseconds, 48 bits last until the year 10889. */
-export const WHOLE_MAX: number = 2 ** 48 - 1;
+export const UINT48_MAX: number = 2 ** 48 - 1;
 
 /** The length of the text in UTF-8 bytes. A lone surrogate counts as the three bytes of its replacement character. */
 export function utf8Length(text: string): number {
@@ -40,6 +40,6 @@ export function utf8Length(text: string): number {
 }
 
 /** Whether the text is at most `STRING_BYTES_MAX` long as UTF-8. */
-export function isShort(text: string): boolean {
+export function fitsStringLimit(text: string): boolean {
   return text.length * 3 <= STRING_BYTES_MAX || (text.length <= STRING_BYTES_MAX && utf8Length(text) <= STRING_BYTES_MAX);
 }

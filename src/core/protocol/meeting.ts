@@ -19,7 +19,7 @@
  */
 import { assert, canonicalJson, concat, equalBytes, type Json, type Millis, utf8 } from '../kernel/index.ts';
 import type { Contract } from './contract.ts';
-import type { ContractIdentity, ContractRegistry, Understanding } from './contract-registry.ts';
+import type { ContractIdentity, ContractRegistry, ContractMatch } from './contract-registry.ts';
 import type { Crypto } from './crypto.ts';
 import { parseForeignJson } from './depth.ts';
 import { Handshake } from './handshake.ts';
@@ -38,11 +38,11 @@ type RecordKind = (typeof KINDS)[number];
 const DETAIL_MAX = 1000;
 
 /** Whether the bytes start a setup record instead of a frame. Four bytes are enough to tell. */
-export function isRecord(bytes: Uint8Array): boolean {
+export function isSetupRecord(bytes: Uint8Array): boolean {
   return equalBytes(bytes.subarray(0, 4), MAGIC);
 }
 
-export interface MeetingSelf {
+export interface ConnectionSetupOptions {
   readonly crypto: Crypto;
   readonly ring: KeyRing;
   /** `host:<realm>/<12 hexadecimal digits>` */
@@ -53,63 +53,63 @@ export interface MeetingSelf {
 }
 
 /** An established connection: the session, and the negotiated contracts. */
-export interface Met {
+export interface EstablishedConnection {
   readonly session: Session;
   readonly table: WireTable;
   /** How this host reads each of the peer's contracts, by type. */
-  readonly understood: ReadonlyMap<string, Understanding>;
+  readonly understood: ReadonlyMap<string, ContractMatch>;
   /** The id of the local key that authenticated the session. */
   readonly ownKeyId: Uint8Array;
 }
 
-export interface MeetingStep {
+export interface ConnectionSetupStep {
   readonly send: Uint8Array | null;
-  readonly met: Met | null;
+  readonly met: EstablishedConnection | null;
 }
 
-export class Meeting {
-  readonly #self: MeetingSelf;
-  readonly #list: Uint8Array;
+export class ConnectionSetup {
+  readonly #self: ConnectionSetupOptions;
+  readonly #ownList: Uint8Array;
   readonly #ownKeyId: Uint8Array;
   #handshake: Handshake;
   #session: Session | null = null;
-  #theirs: Uint8Array | null = null;
+  #peerList: Uint8Array | null = null;
 
-  private constructor(self: MeetingSelf, list: Uint8Array, key: Signer, handshake: Handshake) {
+  private constructor(self: ConnectionSetupOptions, list: Uint8Array, key: Signer, handshake: Handshake) {
     this.#self = self;
-    this.#list = list;
+    this.#ownList = list;
     this.#ownKeyId = key.id;
     this.#handshake = handshake;
   }
 
   /** Starts the setup with the host named `peer`. `seed` must be 32 random bytes. */
   static begin(
-    self: MeetingSelf,
+    self: ConnectionSetupOptions,
     peer: string,
     seed: Uint8Array,
     now: Millis,
-  ): { readonly meeting: Meeting; readonly send: Uint8Array } {
-    const { list, part } = partOf(self, now);
+  ): { readonly meeting: ConnectionSetup; readonly send: Uint8Array } {
+    const { list, part } = handshakeIdentity(self, now);
     const { handshake, hello } = Handshake.initiate(part, peer, seed, now);
-    return { meeting: new Meeting(self, list, part.key, handshake), send: record('hello', hello) };
+    return { meeting: new ConnectionSetup(self, list, part.key, handshake), send: record('hello', hello) };
   }
 
   /** Creates the responding side, which accepts a hello from any known host. */
-  static answer(self: MeetingSelf, seed: Uint8Array, now: Millis): Meeting {
-    const { list, part } = partOf(self, now);
-    return new Meeting(self, list, part.key, Handshake.respond(part, seed, now));
+  static answer(self: ConnectionSetupOptions, seed: Uint8Array, now: Millis): ConnectionSetup {
+    const { list, part } = handshakeIdentity(self, now);
+    return new ConnectionSetup(self, list, part.key, Handshake.respond(part, seed, now));
   }
 
   /** Processes the peer's next record. A refusal ends the setup, and can be sent to the peer with `refusalRecord`. */
-  hear(bytes: Uint8Array, now: Millis): Result<MeetingStep> {
+  receive(bytes: Uint8Array, now: Millis): Result<ConnectionSetupStep> {
     const kind = KINDS[bytes[4]! - 1];
     const content = bytes.subarray(RECORD_HEAD_BYTES);
     if (kind === undefined || (bytes[5]! | bytes[6]! | bytes[7]!) !== 0)
-      return no('invalid', 'malformed connection setup record');
-    if (kind === 'refusal') return { ok: false, refusal: toldRefusal(bytes) };
+      return refuse('invalid', 'malformed connection setup record');
+    if (kind === 'refusal') return { ok: false, refusal: parseRefusalRecord(bytes) };
     if (kind === 'contracts') {
-      if (this.#theirs !== null) return no('invalid', 'received a second contract list');
-      this.#theirs = content.slice();
+      if (this.#peerList !== null) return refuse('invalid', 'received a second contract list');
+      this.#peerList = content.slice();
       return this.#conclude(null);
     }
     const step = this.#handshake.receive(content, now);
@@ -117,21 +117,21 @@ export class Meeting {
     this.#session = step.session ?? this.#session;
     if (step.send === null) return this.#conclude(null);
     const answer = record(kind === 'hello' ? 'reply' : 'finish', step.send);
-    return this.#conclude(concat(answer, record('contracts', this.#list)));
+    return this.#conclude(concat(answer, record('contracts', this.#ownList)));
   }
 
-  #conclude(send: Uint8Array | null): Result<MeetingStep> {
-    const [session, theirs] = [this.#session, this.#theirs];
-    if (session === null || theirs === null) return { ok: true, value: { send, met: null } };
-    if (!equalBytes(this.#self.crypto.hash(theirs), session.peerContracts))
-      return no('bad-signature', `the contract list is not the one that ${session.peer} signed`);
-    const read = parseForeignJson(theirs);
+  #conclude(send: Uint8Array | null): Result<ConnectionSetupStep> {
+    const [session, peerList] = [this.#session, this.#peerList];
+    if (session === null || peerList === null) return { ok: true, value: { send, met: null } };
+    if (!equalBytes(this.#self.crypto.hash(peerList), session.peerContracts))
+      return refuse('bad-signature', `the contract list is not the one that ${session.peer} signed`);
+    const read = parseForeignJson(peerList);
     if (!read.ok) return read;
     const identities = readIdentities(read.value);
-    if (identities === null) return no('invalid', `${session.peer} sent no valid contract list`);
+    if (identities === null) return refuse('invalid', `${session.peer} sent no valid contract list`);
     const agreed = this.#self.contracts.meet(identities);
     if (!agreed.ok) return { ok: false, refusal: { ...agreed.refusal, detail: `${session.peer}: ${agreed.refusal.detail}` } };
-    const understood = new Map<string, Understanding>();
+    const understood = new Map<string, ContractMatch>();
     const same: Contract[] = [];
     for (const { type, number } of identities) {
       const how = agreed.byNumber.get(number)!;
@@ -147,7 +147,7 @@ export function refusalRecord({ reason, detail }: Refusal): Uint8Array {
   return record('refusal', utf8(canonicalJson({ reason, detail: detail.slice(0, DETAIL_MAX) })));
 }
 
-function partOf(self: MeetingSelf, now: Millis) {
+function handshakeIdentity(self: ConnectionSetupOptions, now: Millis) {
   const { crypto: primitives, ring, name, signer } = self;
   const list = utf8(canonicalJson(self.contracts.identities()));
   return { part: { crypto: primitives, ring, name, key: signer(now), contracts: primitives.hash(list) }, list };
@@ -175,7 +175,7 @@ function readIdentities(value: Json): readonly ContractIdentity[] | null {
 }
 
 /** Decodes a `refusalRecord`, which may arrive at any time on a connection. */
-export function toldRefusal(bytes: Uint8Array): Refusal {
+export function parseRefusalRecord(bytes: Uint8Array): Refusal {
   const read = parseForeignJson(bytes.subarray(RECORD_HEAD_BYTES));
   const { reason, detail } = (read.ok && typeof read.value === 'object' && read.value !== null ? read.value : {}) as Record<
     string,
@@ -186,6 +186,6 @@ export function toldRefusal(bytes: Uint8Array): Refusal {
   return { reason: reason as Refusal['reason'], detail: `the other host reported: ${detail.slice(0, DETAIL_MAX)}` };
 }
 
-function no(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {
+function refuse(reason: Refusal['reason'], detail: string): { readonly ok: false; readonly refusal: Refusal } {
   return { ok: false, refusal: { reason, detail } };
 }

@@ -21,7 +21,7 @@
  */
 import { assert, concat, equalBytes, fromUtf8, type Millis, utf8 } from '../kernel/index.ts';
 import type { Crypto } from './crypto.ts';
-import { isPrincipal, KEY_ID_BYTES, keyIdOf, SIGNATURE_BYTES, type Signer, verifyIn } from './keys.ts';
+import { isPrincipal, KEY_ID_BYTES, computeKeyId, SIGNATURE_BYTES, type Signer, verifyInContext } from './keys.ts';
 
 const HEAD_BYTES = 84;
 const KINDS = ['admitted', 'succeeded', 'revoked'] as const;
@@ -53,7 +53,7 @@ export interface Admission {
  * blank.
  */
 export function requestAdmission({ key, ...record }: Admission, authorityId: Uint8Array): Uint8Array {
-  const body = bodyOf({ kind: 'admitted', about: NO_ID, publicKey: key.publicKey, ...record }, authorityId);
+  const body = encodeRecordBody({ kind: 'admitted', about: NO_ID, publicKey: key.publicKey, ...record }, authorityId);
   return concat(body, new Uint8Array(SIGNATURE_BYTES), key.sign('possession', body));
 }
 
@@ -100,12 +100,12 @@ export function revokeKey(
 }
 
 function write(record: Membership, signer: Signer, holder: Signer | null): Uint8Array {
-  const body = bodyOf(record, signer.id);
+  const body = encodeRecordBody(record, signer.id);
   const signature = signer.sign('membership', body);
   return holder === null ? concat(body, signature) : concat(body, signature, holder.sign('possession', body));
 }
 
-function bodyOf({ kind, member, from, until, publicKey, about }: Membership, signerId: Uint8Array): Uint8Array {
+function encodeRecordBody({ kind, member, from, until, publicKey, about }: Membership, signerId: Uint8Array): Uint8Array {
   assert(isPrincipal(member), `"${member}" is not a valid member name`);
   assert(Number.isSafeInteger(from) && Number.isSafeInteger(until) && from >= 0, `${from} to ${until} is not a valid time range`);
   const head = new Uint8Array(HEAD_BYTES);
@@ -127,7 +127,7 @@ function bodyOf({ kind, member, from, until, publicKey, about }: Membership, sig
  */
 export function membershipSigner(bytes: Uint8Array): Uint8Array | null {
   if (bytes.length < HEAD_BYTES + SIGNATURE_BYTES || bytes[0] !== 1 || bytes[1]! < 1 || bytes[1]! > KINDS.length) return null;
-  return bytes.length === bodyBytes(bytes) + signatures(bytes) * SIGNATURE_BYTES ? bytes.subarray(4, 4 + KEY_ID_BYTES) : null;
+  return bytes.length === bodyBytes(bytes) + signatureCount(bytes) * SIGNATURE_BYTES ? bytes.subarray(4, 4 + KEY_ID_BYTES) : null;
 }
 
 export type ReadMembership = { readonly record: Membership } | { readonly why: string };
@@ -137,20 +137,20 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
   const end = bodyBytes(bytes);
   const body = bytes.subarray(0, end);
   const signature = bytes.subarray(end, end + SIGNATURE_BYTES);
-  if (!verifyIn('membership', body, signature, signerKey, primitives)) return { why: 'the signature is invalid' };
+  if (!verifyInContext('membership', body, signature, signerKey, primitives)) return { why: 'the signature is invalid' };
   const kind = KINDS[body[1]! - 1]!;
   const publicKey = body.slice(36, 68);
   const about = body.slice(68, HEAD_BYTES);
-  if (kind !== 'revoked' && !verifyIn('possession', body, bytes.subarray(end + SIGNATURE_BYTES), publicKey, primitives)) {
+  if (kind !== 'revoked' && !verifyInContext('possession', body, bytes.subarray(end + SIGNATURE_BYTES), publicKey, primitives)) {
     return { why: 'the record is not signed by the new key' };
   }
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const [from, until] = [Number(view.getBigUint64(20)), Number(view.getBigUint64(28))];
   const name = body.subarray(HEAD_BYTES);
   const member = name.every((byte) => byte < 0x80) ? fromUtf8(name) : '';
-  const empty = kind === 'revoked' ? until === 0 && equalBytes(publicKey, NO_KEY) : true;
-  const named = kind === 'admitted' ? equalBytes(about, NO_ID) : !equalBytes(about, NO_ID);
-  if (body[2] !== 0 || !isPrincipal(member) || !empty || !named || !Number.isSafeInteger(from) || !Number.isSafeInteger(until)) {
+  const hasBlankFields = kind === 'revoked' ? until === 0 && equalBytes(publicKey, NO_KEY) : true;
+  const hasValidSubject = kind === 'admitted' ? equalBytes(about, NO_ID) : !equalBytes(about, NO_ID);
+  if (body[2] !== 0 || !isPrincipal(member) || !hasBlankFields || !hasValidSubject || !Number.isSafeInteger(from) || !Number.isSafeInteger(until)) {
     return { why: 'a field is invalid for this kind of record' };
   }
   return { record: { kind, member, from, until, publicKey, about } };
@@ -158,13 +158,13 @@ export function readMembership(bytes: Uint8Array, signerKey: Uint8Array, primiti
 
 /** The id of the key that a record introduces. */
 export function newKeyId(record: Membership, primitives: Crypto): Uint8Array {
-  return keyIdOf(record.publicKey, primitives);
+  return computeKeyId(record.publicKey, primitives);
 }
 
 function bodyBytes(bytes: Uint8Array): number {
   return HEAD_BYTES + bytes[3]!;
 }
 
-function signatures(bytes: Uint8Array): number {
+function signatureCount(bytes: Uint8Array): number {
   return KINDS[bytes[1]! - 1] === 'revoked' ? 1 : 2;
 }

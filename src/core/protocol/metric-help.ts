@@ -113,11 +113,11 @@ export function metricHeader(metric: string): string {
   const name = metric.replace(/^skein_/, '');
   const [, measured = name, percent] = /^(.+)_p(\d\d)_ms$/.exec(name) ?? [];
   const quantile =
-    percent === undefined ? undefined : `${helpOf(`${measured}_ms`)}, ${percent}th percentile of the last interval`;
-  const help = Object.hasOwn(METRIC_HELP, name) || quantile === undefined ? helpOf(name) : quantile;
+    percent === undefined ? undefined : `${helpText(`${measured}_ms`)}, ${percent}th percentile of the last interval`;
+  const help = Object.hasOwn(METRIC_HELP, name) || quantile === undefined ? helpText(name) : quantile;
   return `# HELP ${metric} ${help}\n# TYPE ${metric} ${metric.endsWith('_total') ? 'counter' : 'gauge'}`;
 }
 
-function helpOf(name: string): string {
+function helpText(name: string): string {
   return Object.hasOwn(METRIC_HELP, name) ? METRIC_HELP[name]! : name.replace(/_(?:total|ms)$/, '').replaceAll('_', ' ');
 }

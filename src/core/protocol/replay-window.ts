@@ -33,18 +33,18 @@ export class ReplayWindow {
     if (sequence > this.#highest) {
       const gap = sequence - this.#highest;
       if (gap >= REPLAY_WINDOW) this.#bits.fill(0);
-      else for (let next = this.#highest + 1; next < sequence; next++) this.#bits[place(next)]! &= ~bit(next);
+      else for (let next = this.#highest + 1; next < sequence; next++) this.#bits[wordIndex(next)]! &= ~bit(next);
       this.#highest = sequence;
     }
-    this.#bits[place(sequence)]! |= bit(sequence);
+    this.#bits[wordIndex(sequence)]! |= bit(sequence);
   }
 
   #has(sequence: number): boolean {
-    return (this.#bits[place(sequence)]! & bit(sequence)) !== 0;
+    return (this.#bits[wordIndex(sequence)]! & bit(sequence)) !== 0;
   }
 }
 
-function place(sequence: number): number {
+function wordIndex(sequence: number): number {
   return (sequence % REPLAY_WINDOW) >>> 5;
 }
 

@@ -2,19 +2,19 @@
  * Finds mistakes that a JSON Schema validator would silently ignore, and so accept any value. The most common one is a plain
  * object of fields in place of a schema.
  */
-import { describeValue, isPlainObject, nearest, pointerOf } from '../kernel/index.ts';
-import { COUNTS, HOLDERS, MANY, NAMED, NUMBERS, ONE, shapeFault } from './json-schema.ts';
+import { describeValue, isPlainObject, nearest, jsonPointer } from '../kernel/index.ts';
+import { COUNT_KEYWORDS, DEFINITION_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, NUMBER_KEYWORDS, SCHEMA_KEYWORDS, findMalformedKeyword } from './json-schema.ts';
 import { isStandardSchema } from './standard-schema.ts';
 
 const ASSERTIONS: readonly string[] = [
-  ...[ONE, MANY, NAMED, COUNTS, NUMBERS].flat(),
+  ...[SCHEMA_KEYWORDS, SCHEMA_LIST_KEYWORDS, SCHEMA_MAP_KEYWORDS, COUNT_KEYWORDS, NUMBER_KEYWORDS].flat(),
   ...'type const enum required multipleOf pattern format uniqueItems dependentRequired dependencies'.split(' '),
   ...'$ref $dynamicRef $recursiveRef'.split(' '),
 ];
 const TEXTS: ReadonlySet<string> = new Set(['title', 'description', 'contentEncoding', 'contentMediaType']);
 const KNOWN: ReadonlySet<string> = new Set([
   ...ASSERTIONS,
-  ...HOLDERS,
+  ...DEFINITION_KEYWORDS,
   ...TEXTS,
   ...'default examples deprecated readOnly writeOnly contentSchema'.split(' '),
 ]);
@@ -24,7 +24,7 @@ const WRAP_FIELDS = 'to describe an object, wrap its fields in Type.Object() or 
 /** What is wrong with the schema, or null. Unknown keywords beside known ones are annotations, unless they look like a typo. */
 export function findSchemaMistake(schema: unknown, path: readonly string[] = []): string | null {
   if (typeof schema === 'boolean') return null;
-  const at = (problem: string): string => (path.length === 0 ? problem : `${pointerOf(path)}: ${problem}`);
+  const at = (problem: string): string => (path.length === 0 ? problem : `${jsonPointer(path)}: ${problem}`);
   if (path.length > DEPTH_MAX) return `it is circular or nested more than ${DEPTH_MAX} levels deep`;
   if (isStandardSchema(schema)) return at(`a ${schema['~standard'].vendor} schema cannot be part of a JSON Schema`);
   if (!isPlainObject(schema))
@@ -33,7 +33,7 @@ export function findSchemaMistake(schema: unknown, path: readonly string[] = [])
     if (value === undefined) continue;
     const problem = KNOWN.has(keyword) ? invalidValue(keyword, value) : unknownKeyword(schema, keyword, value);
     if (problem !== null) return at(problem);
-    for (const [names, part] of partsOf(keyword, value)) {
+    for (const [names, part] of subschemas(keyword, value)) {
       const inner = findSchemaMistake(part, [...path, ...names]);
       if (inner !== null) return inner;
     }
@@ -41,10 +41,10 @@ export function findSchemaMistake(schema: unknown, path: readonly string[] = [])
   return null;
 }
 
-function partsOf(keyword: string, value: unknown): readonly (readonly [readonly string[], unknown])[] {
-  const isOne = ONE.includes(keyword);
+function subschemas(keyword: string, value: unknown): readonly (readonly [readonly string[], unknown])[] {
+  const isOne = SCHEMA_KEYWORDS.includes(keyword);
   if (isOne && !Array.isArray(value)) return [[[keyword], value]];
-  if (!isOne && !MANY.includes(keyword) && !NAMED.includes(keyword) && !HOLDERS.includes(keyword)) return [];
+  if (!isOne && !SCHEMA_LIST_KEYWORDS.includes(keyword) && !SCHEMA_MAP_KEYWORDS.includes(keyword) && !DEFINITION_KEYWORDS.includes(keyword)) return [];
   return Object.entries(value as object).map(([name, part]) => [[keyword, name], part]);
 }
 
@@ -53,7 +53,7 @@ function invalidValue(keyword: string, value: unknown): string | null {
   if ((keyword === 'pattern' && value instanceof RegExp) || (keyword === 'type' && value === 'undefined')) return null;
   if (typeof value === 'number' && !Number.isFinite(value)) return `${keyword} must be a finite number, got ${value}`;
   if ((TEXTS.has(keyword) || keyword === 'type') && isBuiltSchema(value)) return `"${keyword}" is not a field; ${WRAP_FIELDS}`;
-  const fault = shapeFault({ [keyword]: value });
+  const fault = findMalformedKeyword({ [keyword]: value });
   if (fault !== null) return fault;
   const patterns =
     keyword === 'pattern' ? [value as string] : keyword === 'patternProperties' ? Object.keys(value as object) : [];

@@ -31,7 +31,7 @@ type Schema = Readonly<Record<string, unknown>>;
  * Copies a schema and adds one of TypeBox's non-enumerable marker properties, so that these builders can be mixed with TypeBox's
  * own.
  */
-function marked(schema: Schema, mark: '~kind' | '~optional', value: unknown): Schema {
+function withMarker(schema: Schema, mark: '~kind' | '~optional', value: unknown): Schema {
   const marks = { [mark]: { value, writable: true, configurable: true } };
   return Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(schema), ...marks });
 }
@@ -39,25 +39,25 @@ function marked(schema: Schema, mark: '~kind' | '~optional', value: unknown): Sc
 const simple =
   (kind: string, type: string) =>
   (options: Schema = {}): Schema =>
-    marked({ type, ...options }, '~kind', kind);
+    withMarker({ type, ...options }, '~kind', kind);
 
 const builders = {
-  Any: (options: Schema = {}) => marked(options, '~kind', 'Any'),
-  Unknown: (options: Schema = {}) => marked(options, '~kind', 'Unknown'),
+  Any: (options: Schema = {}) => withMarker(options, '~kind', 'Any'),
+  Unknown: (options: Schema = {}) => withMarker(options, '~kind', 'Unknown'),
   Boolean: simple('Boolean', 'boolean'),
   Integer: simple('Integer', 'integer'),
   Null: simple('Null', 'null'),
   Number: simple('Number', 'number'),
   String: simple('String', 'string'),
-  Array: (items: Schema, options: Schema = {}) => marked({ type: 'array', items, ...options }, '~kind', 'Array'),
-  Enum: (values: readonly unknown[], options: Schema = {}) => marked({ enum: [...values], ...options }, '~kind', 'Enum'),
-  Literal: (value: unknown, options: Schema = {}) => marked({ type: typeof value, const: value, ...options }, '~kind', 'Literal'),
-  Union: (anyOf: readonly Schema[], options: Schema = {}) => marked({ anyOf: [...anyOf], ...options }, '~kind', 'Union'),
+  Array: (items: Schema, options: Schema = {}) => withMarker({ type: 'array', items, ...options }, '~kind', 'Array'),
+  Enum: (values: readonly unknown[], options: Schema = {}) => withMarker({ enum: [...values], ...options }, '~kind', 'Enum'),
+  Literal: (value: unknown, options: Schema = {}) => withMarker({ type: typeof value, const: value, ...options }, '~kind', 'Literal'),
+  Union: (anyOf: readonly Schema[], options: Schema = {}) => withMarker({ anyOf: [...anyOf], ...options }, '~kind', 'Union'),
   Object: (properties: Readonly<Record<string, Schema>>, options: Schema = {}) => {
     const required = Object.keys(properties).filter((name) => !('~optional' in properties[name]!));
-    return marked({ type: 'object', ...(required.length > 0 ? { required } : {}), properties, ...options }, '~kind', 'Object');
+    return withMarker({ type: 'object', ...(required.length > 0 ? { required } : {}), properties, ...options }, '~kind', 'Object');
   },
-  Optional: (schema: Schema) => marked(schema, '~optional', true),
+  Optional: (schema: Schema) => withMarker(schema, '~optional', true),
   Unsafe: (schema: Schema) => schema,
 };
 
@@ -79,12 +79,12 @@ let provided: (() => Library) | null = null;
 let library: Library | null = null;
 
 /** Registers the function that loads `typebox/schema`. A runtime calls this once in each process. */
-export function provideChecking(from: () => Library): void {
+export function provideValidatorLibrary(from: () => Library): void {
   provided = from;
 }
 
 /** Returns the validator library. The first call loads 235 modules, so a host makes it before it opens. */
-export function checking(): Library {
+export function validatorLibrary(): Library {
   assert(library !== null || provided !== null, 'no schema validator is loaded: import a runtime first');
   return (library ??= provided!());
 }

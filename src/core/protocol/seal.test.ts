@@ -6,7 +6,7 @@ import { openCrypto } from '../../runtime/embedded/index.ts';
 import { encodeFrame, type FrameHeader, openFrame } from './frame.ts';
 import type { Signer } from './keys.ts';
 import { revokeKey } from './membership.ts';
-import { FrameDoor, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
+import { FrameAuthenticator, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
 import { Session } from './session.ts';
 
 const { crypto } = await openCrypto();
@@ -26,13 +26,13 @@ function send(seal: FrameSeal, change: Partial<FrameHeader> = {}): Sent {
   return { claims, bytes, tag: seal.seal(bytes) };
 }
 
-function setUp(): Realm & { readonly a: Signer; readonly b: Signer; readonly door: FrameDoor } {
+function setUp(): Realm & { readonly a: Signer; readonly b: Signer; readonly door: FrameAuthenticator } {
   const realm = makeRealm(crypto);
   const [a, b] = [realm.member(hostName(A), 1), realm.member(hostName(B), 2)];
-  return { ...realm, a, b, door: new FrameDoor({ ring: realm.ring, realm: 'test', host: B, since: T0 - MINUTE }) };
+  return { ...realm, a, b, door: new FrameAuthenticator({ ring: realm.ring, realm: 'test', host: B, since: T0 - MINUTE }) };
 }
 
-const enter = (door: FrameDoor, { claims, bytes, tag }: Sent, now = T0): string | null =>
+const enter = (door: FrameAuthenticator, { claims, bytes, tag }: Sent, now = T0): string | null =>
   door.unseal(claims, bytes, tag, now)?.reason ?? null;
 
 describe('a frame under a host key', () => {
@@ -85,7 +85,7 @@ describe('a frame that was recorded before this host started again', () => {
     const ahead = T0 + 1999;
     const frames = [send(sealSigned(a, 1, T0)), send(sealSigned(a, 2, ahead))];
     expect(frames.map((frame) => enter(door, frame))).toEqual([null, null]);
-    const again = new FrameDoor({ ring, realm: 'test', host: B, since: T0 + 1 });
+    const again = new FrameAuthenticator({ ring, realm: 'test', host: B, since: T0 + 1 });
     expect(frames.map((frame) => enter(again, frame, T0 + 5000))).toEqual(['unavailable', 'unavailable']);
     expect(enter(again, send(sealSigned(a, 3, T0 + 4000)), T0 + 4000)).toBe(null);
     expect(enter(again, send(sealSigned(a, 4, T0 + 9000)), T0 + 4000)).toBe('invalid');
@@ -109,7 +109,7 @@ describe('a frame in a session', () => {
     const realm = setUp();
     const [left, right] = sessions(realm);
     realm.door.add(right);
-    const other = new FrameDoor({ ring: realm.ring, realm: 'test', host: A, since: T0 - MINUTE });
+    const other = new FrameAuthenticator({ ring: realm.ring, realm: 'test', host: A, since: T0 - MINUTE });
     other.add(left);
     expect(enter(realm.door, send(sealInSession(left, T0)!, { from: 'cccccccccccc' }))).toBe('bad-signature');
     expect(enter(realm.door, send(sealInSession(left, T0)!, { to: null }))).toBe('bad-signature');

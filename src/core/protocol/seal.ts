@@ -40,7 +40,7 @@ const SESSIONS_PER_PEER = 2; // the current session, and the previous one for fr
 const INCARNATIONS_PER_PEER = 2;
 const PEERS_MAX = 4096; // the most hosts in a realm, such as 34 machines with a hundred each
 
-export interface FrameDoorOptions {
+export interface FrameAuthenticatorOptions {
   readonly ring: KeyRing;
   readonly realm: string;
   /** This host, 12 hexadecimal digits. */
@@ -50,7 +50,7 @@ export interface FrameDoorOptions {
 }
 
 /** Authenticates the incoming frames of one host, and rejects replays. */
-export class FrameDoor {
+export class FrameAuthenticator {
   readonly #ring: KeyRing;
   readonly #realm: string;
   readonly #host: string;
@@ -60,7 +60,7 @@ export class FrameDoor {
   /** Replay windows by sender and addressee (this host or any), and then by the sender's incarnation. */
   readonly #windows: Map<string, Map<number, ReplayWindow>> = new Map();
 
-  constructor({ ring, realm, host, since }: FrameDoorOptions) {
+  constructor({ ring, realm, host, since }: FrameAuthenticatorOptions) {
     this.#ring = ring;
     this.#realm = realm;
     this.#host = host;
@@ -69,7 +69,7 @@ export class FrameDoor {
 
   /** Accepts frames of this session from now on. Only the two latest sessions with a peer are kept, and older ones are wiped. */
   add(session: Session): Refusal | null {
-    if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#forgetGone(session.since);
+    if (this.#byPeer.size >= PEERS_MAX && !this.#byPeer.has(session.peer)) this.#dropExpiredPeers(session.since);
     const known = this.#byPeer.get(session.peer) ?? [];
     if (known.length === 0 && this.#byPeer.size >= PEERS_MAX) {
       return { reason: 'overloaded', detail: `cannot open a session with ${session.peer}: the limit is ${PEERS_MAX} hosts` };
@@ -94,14 +94,14 @@ export class FrameDoor {
           detail: `a frame from ${sender} is not authenticated, which is only allowed in simulations`,
         };
       case 'signature':
-        return this.#signed(sender, claims, bytes, tag, now);
+        return this.#verifySigned(sender, claims, bytes, tag, now);
       case 'session':
-        return this.#inSession(sender, claims, bytes, tag, now);
+        return this.#verifyInSession(sender, claims, bytes, tag, now);
     }
   }
 
   /** Drops the peers whose sessions have all expired. A live peer would have renewed its session. */
-  #forgetGone(now: Millis): void {
+  #dropExpiredPeers(now: Millis): void {
     for (const [peer, sessions] of this.#byPeer) {
       if (!sessions.every((session) => session.isOver(now))) continue;
       for (const session of sessions) this.#drop(session);
@@ -114,7 +114,7 @@ export class FrameDoor {
     session.wipe();
   }
 
-  #signed(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+  #verifySigned(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const { key, sequence, to, incarnation } = claims;
     const signedAt = claims.signedAt * 1000;
     // The sender's clock may be ahead by up to `SKEW`, so such a frame could predate this host's start.
@@ -128,19 +128,19 @@ export class FrameDoor {
     if (member !== null && member !== sender) {
       return { reason: 'bad-signature', detail: `a frame from ${sender} uses a key of ${member}` };
     }
-    const row = `${sender} ${to ?? '*'}`;
-    const windows = this.#windows.get(row) ?? new Map<number, ReplayWindow>();
+    const streamKey = `${sender} ${to ?? '*'}`;
+    const windows = this.#windows.get(streamKey) ?? new Map<number, ReplayWindow>();
     const window = windows.get(incarnation) ?? new ReplayWindow();
-    const fresh = this.#isFresh(windows, incarnation) ? window.refuses(sequence) : TOO_OLD;
-    if (fresh !== null) return { reason: fresh.reason, detail: `${sender}: ${fresh.detail}` };
+    const replayProblem = this.#isFresh(windows, incarnation) ? window.refuses(sequence) : TOO_OLD;
+    if (replayProblem !== null) return { reason: replayProblem.reason, detail: `${sender}: ${replayProblem.detail}` };
     const bad = this.#ring.verify(key, 'frame', bytes, tag, now);
     if (bad !== null) return bad;
-    if (!this.#windows.has(row) && this.#windows.size >= 2 * PEERS_MAX) {
+    if (!this.#windows.has(streamKey) && this.#windows.size >= 2 * PEERS_MAX) {
       return { reason: 'overloaded', detail: `cannot accept frames from ${sender}: the limit is ${PEERS_MAX} hosts` };
     }
     windows.set(incarnation, window);
     if (windows.size > INCARNATIONS_PER_PEER) windows.delete(Math.min(...windows.keys()));
-    this.#windows.set(row, windows);
+    this.#windows.set(streamKey, windows);
     window.accept(sequence);
     return null;
   }
@@ -151,7 +151,7 @@ export class FrameDoor {
     return incarnation > Math.min(...windows.keys());
   }
 
-  #inSession(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
+  #verifyInSession(sender: string, claims: FrameHeader, bytes: Uint8Array, tag: Uint8Array, now: Millis): Refusal | null {
     const session = this.#sessions.get(hex(claims.key));
     if (session === undefined) {
       return { reason: 'unavailable', detail: `a frame from ${sender} uses an unknown session: repeat the handshake` };

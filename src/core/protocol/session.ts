@@ -80,7 +80,7 @@ export class Session {
    */
   tag(bytes: Uint8Array): Uint8Array {
     assert(!this.#wiped, 'this session was wiped and can no longer authenticate frames');
-    return tagOf(this.#sendKey, bytes, this.#crypto);
+    return computeTag(this.#sendKey, bytes, this.#crypto);
   }
 
   /**
@@ -98,7 +98,7 @@ export class Session {
       return { reason: 'invalid', detail: `frame ${sequence} from ${this.peer} exceeds the frame limit of a session` };
     const refused = this.#window.refuses(sequence);
     if (refused !== null) return { reason: refused.reason, detail: `${this.peer}: ${refused.detail}` };
-    if (!sameTag(tagOf(this.#receiveKey, bytes, this.#crypto), tag)) {
+    if (!sameTag(computeTag(this.#receiveKey, bytes, this.#crypto), tag)) {
       return { reason: 'bad-signature', detail: `frame ${sequence} from ${this.peer} failed authentication` };
     }
     this.#window.accept(sequence);
@@ -115,7 +115,7 @@ export class Session {
 }
 
 /** MACs the SHA-256 of the bytes. With hardware SHA-256, a 20 kB frame takes a third of the time of a direct MAC. */
-function tagOf(key: Uint8Array, bytes: Uint8Array, primitives: Crypto): Uint8Array {
+function computeTag(key: Uint8Array, bytes: Uint8Array, primitives: Crypto): Uint8Array {
   return primitives.mac(key, primitives.hash(bytes));
 }
 

@@ -7,23 +7,23 @@ import { issueCertificate } from './certificate.ts';
 import { defineContract } from './contract.ts';
 import { makeEnvelope } from './envelope.ts';
 import { revokeKey } from './membership.ts';
-import { Speakers } from './speakers.ts';
+import { SenderAuthenticator } from './speakers.ts';
 
 const Stop = defineContract('test.intent.stop.v1', Type.Object({ why: Type.String() }), { signing: 'each' });
 
 it("a message with its author's own signature is believed for its ttl and the skew, wherever it is brought, and no longer", async () => {
   const realm = makeRealm((await openCrypto()).crypto);
   const key = realm.member(hostName(A), 1);
-  const speakers = (host: string): Speakers =>
-    new Speakers({ ring: realm.ring, host: hostName(host), contract: () => Stop, signer: () => key });
+  const speakers = (host: string): SenderAuthenticator =>
+    new SenderAuthenticator({ ring: realm.ring, host: hostName(host), contract: () => Stop, signer: () => key });
   const spoken = { id: 'a'.repeat(32) as Id, source: hostName(A), time: T0, subject: '', audience: 'agent:test/x', ttl: 1000 };
   const from = speakers(A);
   const signed = from.sign(makeEnvelope(Stop, { why: 'drill' }, spoken), T0);
   if (!signed.ok) expect.unreachable();
-  const signature = from.signatureOf(signed.envelope)!;
+  const signature = from.findSignature(signed.envelope)!;
   const brought = { ...signed.envelope, place: { host: hostName(B), epoch: 7 } };
   const heard = (at: number, what = brought): string | undefined =>
-    speakers(B).hear(what, hostName(A), signature, false, at)?.reason;
+    speakers(B).checkSender(what, hostName(A), signature, false, at)?.reason;
   expect([T0 - 2001, T0 - 2000, T0 + 3000, T0 + 3001].map((at) => heard(at))).toEqual([
     'expired',
     undefined,
@@ -39,7 +39,7 @@ const Note = defineContract('test.event.note.v1', Type.Null());
 /** A third host, to which others show certificates of the agent, each under a key of its own. */
 async function listener() {
   const realm = makeRealm((await openCrypto()).crypto);
-  const speakers = new Speakers({
+  const speakers = new SenderAuthenticator({
     ring: realm.ring,
     host: hostName('cccccccccccc'),
     contract: () => Note,
@@ -51,11 +51,11 @@ async function listener() {
     shown: (host: string, fill: number, until: number) => {
       const key = realm.member(AGENT, fill);
       const certificate = issueCertificate({ agent: AGENT, host: hostName(host), kinds: ['event'], from: T0, until }, key);
-      expect(speakers.learn(certificate, hostName(host), T0)).toBe(null);
+      expect(speakers.addCertificate(certificate, hostName(host), T0)).toBe(null);
       return key;
     },
     retried: (at: number) => speakers.verify(note, true, at)?.reason,
-    heard: (host: string, at: number) => speakers.hear(note, hostName(host), null, false, at)?.reason,
+    heard: (host: string, at: number) => speakers.checkSender(note, hostName(host), null, false, at)?.reason,
   };
 }
 

@@ -6,7 +6,7 @@
  * its message, not inside it, so signatures are kept in a weak map keyed by the envelope.
  */
 import { assert, canonicalJson, fromHex, type Millis, utf8 } from '../kernel/index.ts';
-import { type Delegation, needsOwnSignature, openCertificate, speaksFor } from './certificate.ts';
+import { type Delegation, needsOwnSignature, openCertificate, checkDelegation } from './certificate.ts';
 import type { Contract } from './contract.ts';
 import type { Envelope } from './envelope.ts';
 import { type KeyRing, SKEW } from './key-ring.ts';
@@ -16,7 +16,7 @@ import { signMessage, verifyMessage } from './signature.ts';
 
 const DELEGATIONS_MAX = 65_536; // about twice 30,000 agents; an evicted certificate must be presented again
 
-export interface SpeakersOptions {
+export interface SenderAuthenticatorOptions {
   readonly ring: KeyRing;
   /** `host:<realm>/<host>` */
   readonly host: string;
@@ -26,19 +26,19 @@ export interface SpeakersOptions {
   readonly signer: (member: string, now: Millis) => Signer;
 }
 
-interface Shown {
+interface PresentedCertificate {
   readonly delegation: Delegation;
   readonly key: string;
 }
 
-export class Speakers {
-  readonly #options: SpeakersOptions;
+export class SenderAuthenticator {
+  readonly #options: SenderAuthenticatorOptions;
   /** Certificates by agent and then by host. An agent that has moved may still have messages in flight from its old host. */
-  readonly #delegations = new Map<string, Map<string, Shown>>();
+  readonly #delegations = new Map<string, Map<string, PresentedCertificate>>();
   readonly #signatures = new WeakMap<Envelope, Uint8Array>();
-  #signs = false;
+  #hasSignatures = false;
 
-  constructor(options: SpeakersOptions) {
+  constructor(options: SenderAuthenticatorOptions) {
     this.#options = options;
   }
 
@@ -49,7 +49,7 @@ export class Speakers {
   ): { readonly ok: true; readonly envelope: Envelope } | { readonly ok: false; readonly refusal: Refusal } {
     const contract = this.#options.contract(envelope.type);
     if (contract === undefined || !needsOwnSignature(contract) || this.#signatures.has(envelope)) return { ok: true, envelope };
-    const author = authorOf(envelope.source);
+    const author = signingPrincipal(envelope.source);
     if (author !== this.#options.host && !author.startsWith('agent:'))
       return { ok: false, refusal: { reason: 'denied', detail: `${this.#options.host} has no key for ${author}` } };
     const key = this.#options.signer(author, now);
@@ -59,17 +59,17 @@ export class Speakers {
       const detail = `${envelope.type} ${envelope.id} contains a value that cannot be signed: write fractional numbers as strings`;
       return { ok: false, refusal: { reason: 'invalid', detail } };
     }
-    this.#keep(signed, signMessage(bytes, key));
+    this.#storeSignature(signed, signMessage(bytes, key));
     return { ok: true, envelope: signed };
   }
 
   /** The 80-byte signature to send before the message, or undefined if it has none. */
-  signatureOf(envelope: Envelope): Uint8Array | undefined {
-    return this.#signs ? this.#signatures.get(envelope) : undefined;
+  findSignature(envelope: Envelope): Uint8Array | undefined {
+    return this.#hasSignatures ? this.#signatures.get(envelope) : undefined;
   }
 
   /** Verifies and caches an agent's certificate that `host` has presented. */
-  learn(certificate: Uint8Array, host: string, now: Millis): Refusal | null {
+  addCertificate(certificate: Uint8Array, host: string, now: Millis): Refusal | null {
     const opened = openCertificate(certificate, this.#options.ring, now);
     if (!opened.ok) return opened.refusal;
     const { delegation } = opened;
@@ -79,8 +79,8 @@ export class Speakers {
         detail: `${host} presented a certificate that ${delegation.agent} issued to ${delegation.host}`,
       };
     }
-    const hosts = this.#delegations.get(delegation.agent) ?? new Map<string, Shown>();
-    for (const [other, shown] of hosts) if (now >= shown.delegation.until + SKEW) hosts.delete(other);
+    const hosts = this.#delegations.get(delegation.agent) ?? new Map<string, PresentedCertificate>();
+    for (const [other, presented] of hosts) if (now >= presented.delegation.until + SKEW) hosts.delete(other);
     this.#delegations.delete(delegation.agent);
     this.#delegations.set(delegation.agent, hosts.set(host, opened));
     if (this.#delegations.size > DELEGATIONS_MAX) this.#delegations.delete(this.#delegations.keys().next().value!);
@@ -91,31 +91,31 @@ export class Speakers {
    * Checks that `host` may send this envelope, and returns null if so. `relays` is true if `host` is the bus's hub, which has
    * already checked the original sender.
    */
-  hear(envelope: Envelope, host: string, signature: Uint8Array | null, relays: boolean, now: Millis): Refusal | null {
+  checkSender(envelope: Envelope, host: string, signature: Uint8Array | null, relays: boolean, now: Millis): Refusal | null {
     const { source } = envelope;
     const isItself = source.startsWith(host) && (source.length === host.length || source[host.length] === '/');
     const contract = this.#options.contract(envelope.type);
-    const own = contract !== undefined && needsOwnSignature(contract);
-    const refusal = own
-      ? this.#ownSignature(envelope, signature, now)
+    const needsSignature = contract !== undefined && needsOwnSignature(contract);
+    const refusal = needsSignature
+      ? this.#checkOwnSignature(envelope, signature, now)
       : isItself || relays
         ? null
-        : this.#speaksFor(envelope, host, contract, now);
+        : this.#checkCertificate(envelope, host, contract, now);
     if (refusal !== null) return refusal;
-    if (own && !isItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:'))
+    if (needsSignature && !isItself && !relays && !source.startsWith('agent:') && !source.startsWith('operator:'))
       return { reason: 'bad-signature', detail: `${host} sent a message in the name of another host, ${source}` };
-    if (signature !== null) this.#keep(envelope, signature);
+    if (signature !== null) this.#storeSignature(envelope, signature);
     return null;
   }
 
   /**
-   * Implements a host's `verify` for a message that the bus is not delivering right now. A retried dead letter (`again`) passes
+   * Implements a host's `verify` for a message that the bus is not delivering right now. A retried dead letter (`isRetry`) passes
    * if its author's key is still valid. Any other message passes only if this host is its author.
    */
-  verify(envelope: Envelope, again: boolean, now: Millis): Refusal | null {
+  verify(envelope: Envelope, isRetry: boolean, now: Millis): Refusal | null {
     const { source, keyId } = envelope;
-    if (authorOf(source) === this.#options.host) return null;
-    if (!again)
+    if (signingPrincipal(source) === this.#options.host) return null;
+    if (!isRetry)
       return {
         reason: 'bad-signature',
         detail: `message ${envelope.id} from ${source} did not arrive over an authenticated session`,
@@ -128,18 +128,18 @@ export class Speakers {
   revoked({ id, source }: Envelope, now: Millis): Refusal | null {
     const { ring, host } = this.#options;
     if (!ring.hasRevoked) return null;
-    const author = authorOf(source);
+    const author = signingPrincipal(source);
     if (author === host || !ring.isOut(author, now)) return null;
     return { reason: 'bad-signature', detail: `message ${id} is from ${author}, which was revoked` };
   }
 
-  #keep(envelope: Envelope, signature: Uint8Array): void {
-    this.#signs = true;
+  #storeSignature(envelope: Envelope, signature: Uint8Array): void {
+    this.#hasSignatures = true;
     this.#signatures.set(envelope, signature);
   }
 
-  #ownSignature(envelope: Envelope, signature: Uint8Array | null, now: Millis): Refusal | null {
-    const author = authorOf(envelope.source);
+  #checkOwnSignature(envelope: Envelope, signature: Uint8Array | null, now: Millis): Refusal | null {
+    const author = signingPrincipal(envelope.source);
     const what = `${envelope.type} ${envelope.id} from ${author}`;
     if (signature === null)
       return { reason: 'bad-signature', detail: `${what} needs its own signature: no certificate covers it` };
@@ -152,25 +152,25 @@ export class Speakers {
     return verifyMessage(bytes, signature, author, this.#options.ring, now);
   }
 
-  #speaksFor(envelope: Envelope, host: string, contract: Contract | undefined, now: Millis): Refusal | null {
+  #checkCertificate(envelope: Envelope, host: string, contract: Contract | undefined, now: Millis): Refusal | null {
     const { source, type } = envelope;
     if (!source.startsWith('agent:'))
       return { reason: 'bad-signature', detail: `${host} may not send messages as ${source.slice(0, 200)}` };
-    const shown = this.#delegations.get(source)?.get(host);
-    if (shown === undefined)
+    const presented = this.#delegations.get(source)?.get(host);
+    if (presented === undefined)
       return { reason: 'bad-signature', detail: `${host} presented no certificate for ${source.slice(0, 200)}` };
-    if (this.#options.ring.isRevoked(shown.key, now))
-      return { reason: 'bad-signature', detail: `${host} sent a message as ${source} using key ${shown.key}, which was revoked` };
+    if (this.#options.ring.isRevoked(presented.key, now))
+      return { reason: 'bad-signature', detail: `${host} sent a message as ${source} using key ${presented.key}, which was revoked` };
     const kind = contract?.kind ?? KIND.exec(type)?.[1];
     if (kind === undefined) return { reason: 'invalid', detail: `"${type.slice(0, 100)}" is not a valid contract name` };
-    return speaksFor(shown.delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);
+    return checkDelegation(presented.delegation, { agent: source, host, kind: kind as Contract['kind'] }, now);
   }
 }
 
 const KIND = /^[a-z][a-z0-9-]*\.(intent|event|state|audit|dlq)\./;
 
 /** The principal whose key signs for a source. An actor's messages are signed with its host's key. */
-function authorOf(source: string): string {
+function signingPrincipal(source: string): string {
   if (!source.startsWith('host:')) return source;
   const [realm, host] = source.split('/', 2);
   return `${realm}/${host}`;

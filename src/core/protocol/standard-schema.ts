@@ -1,5 +1,5 @@
 /** Schemas of Zod, Valibot, ArkType and other libraries that implement Standard Schema (https://standardschema.dev). */
-import { copyJson, getField, InvalidOptionError, isPlainObject, messageOf, pointerOf } from '../kernel/index.ts';
+import { copyJson, getField, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../kernel/index.ts';
 import type { SchemaObject } from './json-schema.ts';
 
 /** The part of the Standard Schema interface, version 1, that a schema needs to be used in a contract. */
@@ -53,9 +53,9 @@ export function validateStandard(schema: StandardSchema, value: unknown): Valida
       return { findings: [{ path: '/', message: 'a refinement of the schema threw, or is asynchronous' }] };
     }
     if (result.issues === undefined) return { value: result.value };
-    return { findings: Array.from(result.issues).slice(0, FINDINGS_MAX).map(findingOf) };
+    return { findings: Array.from(result.issues).slice(0, FINDINGS_MAX).map(toFinding) };
   } catch (error) {
-    return { findings: [{ path: '/', message: `the schema threw: ${messageOf(error)}` }] };
+    return { findings: [{ path: '/', message: `the schema threw: ${errorMessage(error)}` }] };
   }
 }
 
@@ -71,7 +71,7 @@ export function describeStandard(owner: string, schema: StandardSchema): SchemaO
   if (getField(schema, 'async') === true)
     throw new InvalidOptionError(`${owner}: the schema is asynchronous; do asynchronous checks in the handler`);
   if (jsonSchema === undefined) {
-    const fields = fieldsOfLibrarySchema(schema);
+    const fields = librarySchemaFields(schema);
     const $comment = `Validated by ${vendor}, which provides no JSON Schema for it.`;
     if (fields.length === 0) return { $comment };
     return { $comment, type: 'object', properties: Object.fromEntries(fields.map((name) => [name, {}])) };
@@ -82,22 +82,22 @@ export function describeStandard(owner: string, schema: StandardSchema): SchemaO
     return described;
   } catch (error) {
     const advice = 'messages are JSON, so describe the JSON value (a date as a string) and convert it in the handler';
-    throw new InvalidOptionError(`${owner}: ${vendor} cannot describe the schema as JSON (${messageOf(error)}); ${advice}`, {
+    throw new InvalidOptionError(`${owner}: ${vendor} cannot describe the schema as JSON (${errorMessage(error)}); ${advice}`, {
       cause: error,
     });
   }
 }
 
 /** Reads the field names from the documented properties of object and union schemas in Zod 3, Zod Mini and Valibot. */
-function fieldsOfLibrarySchema(schema: unknown): readonly string[] {
+function librarySchemaFields(schema: unknown): readonly string[] {
   const { shape, entries, options, innerType, type } = schema as Readonly<Record<string, unknown>>;
   const fields = shape ?? (String(type).endsWith('object') ? entries : undefined);
   if (isPlainObject(fields)) return Object.keys(fields);
-  if (typeof innerType === 'function') return fieldsOfLibrarySchema(innerType.call(schema));
-  const each = Array.isArray(options) ? options.map((one) => (isStandardSchema(one) ? fieldsOfLibrarySchema(one) : [])) : [];
+  if (typeof innerType === 'function') return librarySchemaFields(innerType.call(schema));
+  const each = Array.isArray(options) ? options.map((one) => (isStandardSchema(one) ? librarySchemaFields(one) : [])) : [];
   return each.every((names) => names.length > 0) ? [...new Set(each.flat())] : [];
 }
 
-function findingOf({ message, path = [] }: Issue): Finding {
-  return { path: pointerOf(Array.from(path, (part) => (typeof part === 'object' ? part.key : part))), message };
+function toFinding({ message, path = [] }: Issue): Finding {
+  return { path: jsonPointer(Array.from(path, (part) => (typeof part === 'object' ? part.key : part))), message };
 }

@@ -5,7 +5,7 @@ import type { Contract } from './contract.ts';
 export const BLOB_FIELD = '$skein.blob.v1';
 
 /** The blob that a stored payload refers to, or null if the payload is complete. */
-export function blobOf(stored: unknown): { readonly sha256: string; readonly bytes: number } | null {
+export function referencedBlob(stored: unknown): { readonly sha256: string; readonly bytes: number } | null {
   const blob = getField(stored, BLOB_FIELD);
   if (blob === undefined) return null;
   const [sha256, bytes] = [getField(blob, 'sha256'), getField(blob, 'bytes')];
@@ -17,8 +17,8 @@ export function blobOf(stored: unknown): { readonly sha256: string; readonly byt
  * validated before the blob was written.
  */
 export function carryingBlobs<C extends Contract>(contract: C): C {
-  const check = (value: unknown): boolean => blobOf(value) !== null || contract.check(value);
+  const check = (value: unknown): boolean => referencedBlob(value) !== null || contract.check(value);
   const parse = (value: unknown, what = contract.type): unknown =>
-    blobOf(value) === null ? contract.parse(value, what) : copyJson(value, what);
+    referencedBlob(value) === null ? contract.parse(value, what) : copyJson(value, what);
   return Object.freeze({ ...contract, hash: contract.hash, check, parse });
 }

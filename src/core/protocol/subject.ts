@@ -52,7 +52,7 @@ export function parseSubject(text: string): Subject | null {
   return control === null ? null : { kind: 'control', realm: control[1]!, name: '', bucket: null };
 }
 
-export function subjectOf(realm: string, kind: 'host' | 'group' | 'pool', name: string): string {
+export function formatSubject(realm: string, kind: 'host' | 'group' | 'pool', name: string): string {
   for (const token of [realm, name]) {
     assert(TOKEN.test(token), `"${token}" cannot be part of a subject: use 1 to 64 letters, digits, _ or -`);
   }

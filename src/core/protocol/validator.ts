@@ -1,7 +1,7 @@
 /** Turns a schema into the validator that a contract uses for its data or its result. */
 import type { TSchema } from 'typebox';
-import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, messageOf, pointerOf } from '../kernel/index.ts';
-import { type Checker, checking } from './schema.ts';
+import { copyJson, InvalidDataError, InvalidOptionError, isPlainObject, errorMessage, jsonPointer } from '../kernel/index.ts';
+import { type Checker, validatorLibrary } from './schema.ts';
 import { findSchemaMistake } from './schema-mistakes.ts';
 import {
   describeStandard,
@@ -38,7 +38,7 @@ const MESSAGE_CHARS_MAX = 300; // per finding; libraries quote the value, which 
  *
  * @throws InvalidOptionError if the schema cannot be enforced.
  */
-export function validatorOf<T, I = never>(owner: string, schema: unknown): Validator<T, I> {
+export function createValidator<T, I = never>(owner: string, schema: unknown): Validator<T, I> {
   let mistake: string | null;
   try {
     if (isStandardSchema(schema)) return standardValidator(owner, schema);
@@ -46,7 +46,7 @@ export function validatorOf<T, I = never>(owner: string, schema: unknown): Valid
     if (mistake === null) JSON.stringify(schema); // throws if the schema cannot be serialized for hashing
   } catch (error) {
     if (error instanceof InvalidOptionError) throw error;
-    mistake = messageOf(error);
+    mistake = errorMessage(error);
   }
   if (mistake !== null) throw new InvalidOptionError(`${owner}: invalid schema: ${mistake}`);
   return jsonSchemaValidator(owner, schema as TSchema);
@@ -55,7 +55,7 @@ export function validatorOf<T, I = never>(owner: string, schema: unknown): Valid
 /** A validator that is compiled on first use. The schema is not checked for mistakes. */
 export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema): Validator<T, I> {
   let compiled: Checker | null = null;
-  const checker = (): Checker => (compiled ??= checking().Compile(schema));
+  const checker = (): Checker => (compiled ??= validatorLibrary().Compile(schema));
   const check = (value: unknown): value is T => {
     const ready = checker();
     try {
@@ -69,7 +69,7 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
       const errors = checker().Errors(value)[1].slice(0, FINDINGS_MAX);
       return errors.map(({ instancePath, message }) => ({ path: instancePath || '/', message }));
     } catch (error) {
-      return [{ path: '/', message: `validation threw: ${messageOf(error)}` }];
+      return [{ path: '/', message: `validation threw: ${errorMessage(error)}` }];
     }
   };
   const parse = (value: unknown, what = owner): T => {
@@ -77,7 +77,7 @@ export function jsonSchemaValidator<T, I = never>(owner: string, schema: TSchema
     if (check(copy)) return copy;
     throw violation(what, findings(copy));
   };
-  return { schema, check, explain: (value) => findings(value).map(textOf), parse };
+  return { schema, check, explain: (value) => findings(value).map(formatFinding), parse };
 }
 
 /**
@@ -92,9 +92,9 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
       const result = validateStandard(standard, copy);
       if (result.findings !== undefined) return result.findings;
       const changed = findChange(value, result.value);
-      return changed === null ? [] : [{ path: pointerOf(changed), message: 'the schema would fill in or change this value' }];
+      return changed === null ? [] : [{ path: jsonPointer(changed), message: 'the schema would fill in or change this value' }];
     } catch (error) {
-      return [{ path: error instanceof InvalidDataError ? error.path : '/', message: messageOf(error) }];
+      return [{ path: error instanceof InvalidDataError ? error.path : '/', message: errorMessage(error) }];
     }
   };
   const parse = (value: unknown, what = owner): T => {
@@ -103,11 +103,11 @@ function standardValidator<T, I>(owner: string, standard: StandardSchema): Valid
     const output = copyJson(result.value, `what the schema makes of ${what}`);
     const [again] = findings(output);
     if (again === undefined) return output as T;
-    const problem = `the schema transforms ${what} into a value that it does not accept unchanged (${textOf(again)})`;
+    const problem = `the schema transforms ${what} into a value that it does not accept unchanged (${formatFinding(again)})`;
     throw new InvalidDataError(`${problem}; move the transform to the handler`, { path: again.path });
   };
   const check = (value: unknown): value is T => findings(value).length === 0;
-  return { schema, check, explain: (value) => findings(value).map(textOf), parse };
+  return { schema, check, explain: (value) => findings(value).map(formatFinding), parse };
 }
 
 /** The path of the first value that `output` adds or changes. Fields that it only drops do not count. */
@@ -126,11 +126,11 @@ function findChange(input: unknown, output: unknown): string[] | null {
 }
 
 function violation(what: string, findings: readonly Finding[]): InvalidDataError {
-  const message = `${what} violates its contract: ${findings.map(textOf).join('; ')}`;
+  const message = `${what} violates its contract: ${findings.map(formatFinding).join('; ')}`;
   return new InvalidDataError(message, { path: findings[0]?.path ?? '/' });
 }
 
-function textOf({ path, message }: Finding): string {
+function formatFinding({ path, message }: Finding): string {
   const text = `${path}: ${message}`;
   return text.length > MESSAGE_CHARS_MAX ? `${text.slice(0, MESSAGE_CHARS_MAX)}…` : text;
 }

@@ -6,7 +6,7 @@
  * Unsigned integers are canonical LEB128 varints: seven bits per byte, least significant first, without a redundant last byte.
  */
 import { fromUtf8, isWellFormed, utf8Into } from '../kernel/index.ts';
-import { FRAME_BYTES_MAX, isShort, utf8Length } from './limits.ts';
+import { FRAME_BYTES_MAX, fitsStringLimit, utf8Length } from './limits.ts';
 
 const BYTES_START = 64 * 1024;
 /**
@@ -14,7 +14,7 @@ const BYTES_START = 64 * 1024;
  * this large.
  */
 const ESCAPED = 2 ** 21;
-const NAME_SHOWN_MAX = 100;
+const PATH_SEGMENT_MAX = 100;
 const BYTES_KEPT: number = 256 * 1024; // each peer has a writer, so a larger buffer is released on reset
 
 /** Writes a payload. Each write method returns false on failure and sets `problem`. */
@@ -52,7 +52,7 @@ export class Writer {
 
   /** Prepends a property name or index to the path of the problem. */
   within(name: string | number): false {
-    this.path = `/${String(name).slice(0, NAME_SHOWN_MAX)}${this.path}`;
+    this.path = `/${String(name).slice(0, PATH_SEGMENT_MAX)}${this.path}`;
     return false;
   }
 
@@ -87,7 +87,7 @@ export class Writer {
   }
 
   /** Writes an integer from 0 to 2^53 - 1 as a varint. */
-  whole(value: number): boolean {
+  varint(value: number): boolean {
     if (!this.reserve(8)) return false;
     let rest = value;
     while (rest > 0x7fff_ffff) {
@@ -107,7 +107,7 @@ export class Writer {
     const size = Math.abs(value);
     const first = (size % 64) | (value < 0 ? 64 : 0);
     if (size < 64) return this.byte(first);
-    return this.byte(first | 128) && this.whole(Math.floor(size / 64));
+    return this.byte(first | 128) && this.varint(Math.floor(size / 64));
   }
 
   double(value: number): boolean {
@@ -119,14 +119,14 @@ export class Writer {
 
   string(value: string): boolean {
     if (value === '') return this.byte(0);
-    if (!isShort(value)) return this.refuse('a string is longer than 256 KiB');
+    if (!fitsStringLimit(value)) return this.refuse('a string is longer than 256 KiB');
     if (!isWellFormed(value)) {
       const literal = JSON.stringify(value);
       this.text += literal;
-      return this.whole(ESCAPED) && this.whole(literal.length);
+      return this.varint(ESCAPED) && this.varint(literal.length);
     }
     this.text += value;
-    return this.whole(value.length);
+    return this.varint(value.length);
   }
 
   /** Appends the text lane as UTF-8 and empties it. Returns the number of bytes written, or -1 on failure. */
@@ -147,12 +147,12 @@ export class Writer {
 }
 
 /** Whether a non-empty string starts or ends in the middle of a surrogate pair. */
-export function endsInHalf(text: string): boolean {
+export function splitsSurrogatePair(text: string): boolean {
   return (text.charCodeAt(0) & 0xfc00) === 0xdc00 || (text.charCodeAt(text.length - 1) & 0xfc00) === 0xd800;
 }
 
-const EIGHT: Uint8Array = new Uint8Array(8);
-const EIGHT_VIEW: DataView = new DataView(EIGHT.buffer);
+const DOUBLE_BYTES: Uint8Array = new Uint8Array(8);
+const DOUBLE_VIEW: DataView = new DataView(DOUBLE_BYTES.buffer);
 
 export class Reader {
   readonly #bytes: Uint8Array;
@@ -203,7 +203,7 @@ export class Reader {
     return 0;
   }
 
-  whole(): number {
+  varint(): number {
     let byte = this.byte();
     if (byte < 128) return byte;
     let value = byte & 127;
@@ -224,7 +224,7 @@ export class Reader {
   signed(): number {
     const first = this.byte();
     const low = first & 63;
-    const high = first < 128 ? 0 : this.whole();
+    const high = first < 128 ? 0 : this.varint();
     const size = low + high * 64;
     if (size > Number.MAX_SAFE_INTEGER || (first >= 128 && high === 0) || (first === 64 && size === 0)) {
       this.refuse('a number is too large or not canonically encoded');
@@ -238,16 +238,16 @@ export class Reader {
       this.refuse('it ends too early');
       return 0;
     }
-    for (let i = 0; i < 8; i++) EIGHT[i] = this.#bytes[this.#at++]!;
-    const value = EIGHT_VIEW.getFloat64(0);
+    for (let i = 0; i < 8; i++) DOUBLE_BYTES[i] = this.#bytes[this.#at++]!;
+    const value = DOUBLE_VIEW.getFloat64(0);
     if (!Number.isFinite(value) || Object.is(value, -0)) this.refuse('a number is not finite, or -0');
     return value;
   }
 
   string(): string {
-    const length = this.whole();
-    const value = length === ESCAPED ? this.#unescape(this.#take(this.whole())) : this.#take(length);
-    if (!isShort(value)) this.refuse('a string is longer than 256 KiB');
+    const length = this.varint();
+    const value = length === ESCAPED ? this.#unescape(this.#take(this.varint())) : this.#take(length);
+    if (!fitsStringLimit(value)) this.refuse('a string is longer than 256 KiB');
     return value;
   }
 
@@ -271,7 +271,7 @@ export class Reader {
     if (length === 0) return '';
     this.#textAt = start + length;
     const value = this.#text.substring(start, this.#textAt);
-    if (this.#wide && endsInHalf(value)) this.refuse('a string ends inside a character');
+    if (this.#wide && splitsSurrogatePair(value)) this.refuse('a string ends inside a character');
     return value;
   }
 }

@@ -38,7 +38,7 @@ const DEPTH_START = 2; // the envelope is the first level
 
 /** Compiles a contract's codec. It takes about 50 µs for 15 fields, once per contract and process. */
 export function compileShape(contract: Contract): Shape {
-  return shapeOf(contract.schema, DEPTH_START);
+  return compileSchema(contract.schema, DEPTH_START);
 }
 
 /** The generic codec, for a payload whose contract was not negotiated. */
@@ -65,7 +65,7 @@ interface Schema {
  * The keywords that a compiled codec supports, including those that only affect validation. A schema with any other keyword uses
  * the generic form.
  */
-const NARROWS = new Set(
+const SUPPORTED_KEYWORDS = new Set(
   (
     'type const enum anyOf items minimum properties required patternProperties additionalProperties title description default ' +
     'examples $comment $id $schema deprecated readOnly writeOnly maximum exclusiveMinimum exclusiveMaximum multipleOf minLength ' +
@@ -73,27 +73,27 @@ const NARROWS = new Set(
   ).split(' '),
 );
 
-function shapeOf(raw: unknown, depth: number): Shape {
-  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !NARROWS.has(key))) return generic(depth);
+function compileSchema(raw: unknown, depth: number): Shape {
+  if (typeof raw !== 'object' || raw === null || Object.keys(raw).some((key) => !SUPPORTED_KEYWORDS.has(key))) return generic(depth);
   const schema = raw as Schema;
-  if ('const' in schema) return isLiteral(schema.const) ? oneOf([schema.const]) : generic(depth);
-  if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? oneOf(schema.enum) : generic(depth);
-  if (schema.anyOf !== undefined) return schema.type === undefined ? anyOf(schema.anyOf, depth) : generic(depth);
+  if ('const' in schema) return isLiteral(schema.const) ? enumShape([schema.const]) : generic(depth);
+  if (schema.enum !== undefined) return schema.enum.every(isLiteral) ? enumShape(schema.enum) : generic(depth);
+  if (schema.anyOf !== undefined) return schema.type === undefined ? unionShape(schema.anyOf, depth) : generic(depth);
   switch (schema.type) {
     case 'null':
-      return oneOf([null]);
+      return enumShape([null]);
     case 'boolean':
-      return oneOf([false, true]);
+      return enumShape([false, true]);
     case 'integer':
-      return typeof schema.minimum === 'number' && schema.minimum >= 0 ? WHOLE : INTEGER;
+      return typeof schema.minimum === 'number' && schema.minimum >= 0 ? UNSIGNED : INTEGER;
     case 'number':
       return NUMBER;
     case 'string':
       return STRING;
     case 'array':
-      return arrayOf(schema, depth);
+      return arrayShape(schema, depth);
     case 'object':
-      return objectOf(schema, depth);
+      return objectShape(schema, depth);
     default:
       return generic(depth);
   }
@@ -111,31 +111,31 @@ function isLiteral(value: unknown): value is Literal {
 }
 
 /** Encodes one of a fixed set of values as its index. A single possible value takes no bytes. */
-function oneOf(values: readonly Literal[]): Shape {
+function enumShape(values: readonly Literal[]): Shape {
   const position = new Map(values.map((value, i) => [value, i]));
-  const silent = values.length === 1;
+  const isConstant = values.length === 1;
   return {
-    bytesMin: silent ? 0 : 1,
+    bytesMin: isConstant ? 0 : 1,
     write: (value, to) => {
       const at = position.get(value as Literal);
       if (at === undefined) return to.refuse('a value is not one of those that its contract allows');
-      return silent || to.whole(at);
+      return isConstant || to.varint(at);
     },
     read: (from) => {
-      const at = silent ? 0 : from.whole();
+      const at = isConstant ? 0 : from.varint();
       if (at >= values.length) from.refuse('a value is not one of those that its contract allows');
       return values[at];
     },
   };
 }
 
-const WHOLE: Shape = {
+const UNSIGNED: Shape = {
   bytesMin: 1,
   write: (value, to) =>
     Number.isSafeInteger(value) && (value as number) >= 0
-      ? to.whole(value as number)
+      ? to.varint(value as number)
       : to.refuse('a number is not a non-negative integer below 2^53, as its contract requires'),
-  read: (from) => from.whole(),
+  read: (from) => from.varint(),
 };
 
 const INTEGER: Shape = {
@@ -161,11 +161,11 @@ const STRING: Shape = {
 };
 
 /** Tries the alternatives in order, and rolls back the output of each one that fails. */
-function anyOf(schemas: readonly unknown[], depth: number): Shape {
+function unionShape(schemas: readonly unknown[], depth: number): Shape {
   const literals = schemas.map((each) => (each as Schema | null)?.const);
-  if (schemas.length > 0 && literals.every(isLiteral)) return oneOf(literals);
+  if (schemas.length > 0 && literals.every(isLiteral)) return enumShape(literals);
   if (schemas.length === 0 || schemas.length > 128) return generic(depth);
-  const shapes = schemas.map((each) => shapeOf(each, depth));
+  const shapes = schemas.map((each) => compileSchema(each, depth));
   return {
     bytesMin: 1,
     write: (value, to) => {
@@ -185,20 +185,20 @@ function anyOf(schemas: readonly unknown[], depth: number): Shape {
   };
 }
 
-function arrayOf(schema: Schema, depth: number): Shape {
+function arrayShape(schema: Schema, depth: number): Shape {
   if (schema.items === undefined || Array.isArray(schema.items) || depth > DEPTH_MAX) return generic(depth);
-  const item = shapeOf(schema.items, depth + 1);
+  const item = compileSchema(schema.items, depth + 1);
   if (item.bytesMin === 0) return generic(depth);
   return {
     bytesMin: 1,
     write: (value, to) => {
       if (!Array.isArray(value)) return to.refuse('a value is not an array');
-      if (!to.whole(value.length)) return false;
+      if (!to.varint(value.length)) return false;
       for (let i = 0; i < value.length; i++) if (!item.write(value[i], to)) return to.within(i);
       return true;
     },
     read: (from) => {
-      const count = from.whole();
+      const count = from.varint();
       // Each item takes at least a byte, so a forged count cannot force a large allocation.
       if (count > from.left) from.refuse('it ends too early');
       if (from.problem !== '') return [];
@@ -213,14 +213,14 @@ function arrayOf(schema: Schema, depth: number): Shape {
 /** An object that declares one of these has the generic form, which reads them back as own properties. */
 const GENERIC_NAMES: ReadonlySet<string> = new Set(['__proto__', 'constructor', 'prototype']);
 
-function objectOf(schema: Schema, depth: number): Shape {
+function objectShape(schema: Schema, depth: number): Shape {
   const { properties = {}, patternProperties = {}, additionalProperties } = schema;
   const names = Object.keys(properties).toSorted();
   const patterns = Object.keys(patternProperties);
   if (depth > DEPTH_MAX || names.length > KEYS_MAX || names.some((name) => GENERIC_NAMES.has(name))) return generic(depth);
-  if (names.length === 0 && patterns.length === 1) return recordOf(patternProperties[patterns[0]!], depth);
+  if (names.length === 0 && patterns.length === 1) return recordShape(patternProperties[patterns[0]!], depth);
   if (names.length === 0 && patterns.length === 0 && typeof additionalProperties === 'object') {
-    return recordOf(additionalProperties, depth);
+    return recordShape(additionalProperties, depth);
   }
   const required = new Set(schema.required ?? []);
   if (additionalProperties !== false || patterns.length > 0 || [...required].some((name) => !names.includes(name))) {
@@ -229,7 +229,7 @@ function objectOf(schema: Schema, depth: number): Shape {
   return closedObject(
     names.map((name) => ({
       name,
-      shape: shapeOf(properties[name], depth + 1),
+      shape: compileSchema(properties[name], depth + 1),
       optional: !required.has(name),
       inherited: name in Object.prototype,
     })),
@@ -258,9 +258,9 @@ function closedObject(fields: readonly Field[]): Shape {
       for (let i = bits; i < to.at; i++) to.bytes[i] = 0;
       let bit = 0;
       let found = 0;
-      for (const { name, shape, optional: mayMiss, inherited } of fields) {
+      for (const { name, shape, optional: isOptional, inherited } of fields) {
         const field = inherited && !Object.hasOwn(object, name) ? undefined : object[name];
-        if (mayMiss) {
+        if (isOptional) {
           bit += 1;
           if (field === undefined) continue;
           to.bytes[bits + ((bit - 1) >> 3)]! |= 1 << ((bit - 1) & 7);
@@ -279,11 +279,11 @@ function closedObject(fields: readonly Field[]): Shape {
       let bits = 0;
       const present: number[] = [];
       for (let i = 0; i < bitBytes; i++) present.push(from.byte());
-      for (const { name, shape, optional: mayMiss } of fields) {
-        if (mayMiss) {
-          const here = (present[bits >> 3]! >> (bits & 7)) & 1;
+      for (const { name, shape, optional: isOptional } of fields) {
+        if (isOptional) {
+          const isPresent = (present[bits >> 3]! >> (bits & 7)) & 1;
           bits += 1;
-          if (here === 0) continue;
+          if (isPresent === 0) continue;
         }
         out[name] = shape.read(from);
       }
@@ -308,8 +308,8 @@ function countFields(object: Record<string, unknown>): number {
   return count;
 }
 
-function recordOf(schema: unknown, depth: number): Shape {
-  const value = shapeOf(schema, depth + 1);
+function recordShape(schema: unknown, depth: number): Shape {
+  const value = compileSchema(schema, depth + 1);
   return {
     bytesMin: 1,
     write: (object, to) => writeFields(object, to, (field) => value.write(field, to)),
@@ -324,7 +324,7 @@ function writeFields(value: unknown, to: Writer, write: (field: unknown) => bool
   const object = value as Record<string, unknown>;
   const count = countFields(object);
   if (count > KEYS_MAX) return to.refuse(`an object has ${count} fields, the limit is ${KEYS_MAX}`);
-  if (!to.whole(count)) return false;
+  if (!to.varint(count)) return false;
   for (const name of Object.keys(object)) {
     const field = object[name];
     if (field === undefined) continue;
@@ -335,7 +335,7 @@ function writeFields(value: unknown, to: Writer, write: (field: unknown) => bool
 
 function readFields(from: Reader, read: () => unknown): Record<string, unknown> {
   const out: Record<string, unknown> = {};
-  const count = from.whole();
+  const count = from.varint();
   if (count > KEYS_MAX) from.refuse(`an object has ${count} fields, the limit is ${KEYS_MAX}`);
   for (let left = count; left > 0 && from.problem === ''; left--) {
     const name = from.string();
@@ -373,7 +373,7 @@ function writeAny(value: unknown, to: Writer, depth: number): boolean {
       if (!Array.isArray(value)) {
         return to.byte(TAGS.object) && writeFields(value, to, (field) => writeAny(field, to, depth + 1));
       }
-      if (!to.byte(TAGS.array) || !to.whole(value.length)) return false;
+      if (!to.byte(TAGS.array) || !to.varint(value.length)) return false;
       for (let i = 0; i < value.length; i++) if (!writeAny(value[i], to, depth + 1)) return to.within(i);
       return true;
     }
@@ -405,7 +405,7 @@ function readAny(from: Reader, depth: number): unknown {
       }
       if (tag === TAGS.object) return readFields(from, () => readAny(from, depth + 1));
       const out: unknown[] = [];
-      for (let left = from.whole(); left > 0 && from.problem === ''; left--) out.push(readAny(from, depth + 1));
+      for (let left = from.varint(); left > 0 && from.problem === ''; left--) out.push(readAny(from, depth + 1));
       return out;
     }
     default:

@@ -15,7 +15,7 @@ import { type Checkpoint, checkpointText } from './checkpoint.ts';
 import type { Hash } from './ledger.ts';
 
 /** A checkpoint with its signed text. The caller has verified the signature. */
-export interface Sighting {
+export interface SeenCheckpoint {
   readonly checkpoint: Checkpoint;
   readonly note: string;
 }
@@ -26,29 +26,29 @@ export interface Continuation {
   readonly path: readonly Uint8Array[];
 }
 
-export type Judged =
+export type CheckpointVerdict =
   | { readonly kind: 'continued' }
   /** The checkpoint is smaller than a known one, because it was delayed or came from a stale copy. */
   | { readonly kind: 'late' }
   /** `from` lists the sizes from which a proof is missing. */
   | { readonly kind: 'unproven'; readonly from: readonly number[] }
-  | { readonly kind: 'split'; readonly known: Sighting; readonly detail: string };
+  | { readonly kind: 'split'; readonly known: SeenCheckpoint; readonly detail: string };
 
 /** Decides whether `offered` extends every checkpoint in `known`. All must be of the same log. */
 export function judgeCheckpoint(
-  known: readonly Sighting[],
+  known: readonly SeenCheckpoint[],
   offered: Checkpoint,
   proofs: readonly Continuation[],
   hash: Hash,
-): Judged {
+): CheckpointVerdict {
   const from: number[] = [];
-  for (const one of known) {
-    const detail = contradiction(one.checkpoint, offered);
-    if (detail !== null) return { kind: 'split', known: one, detail };
+  for (const seen of known) {
+    const detail = contradiction(seen.checkpoint, offered);
+    if (detail !== null) return { kind: 'split', known: seen, detail };
   }
   if (known.some(({ checkpoint }) => checkpoint.size > offered.size)) return { kind: 'late' };
-  for (const one of known) {
-    const { size, root } = one.checkpoint;
+  for (const seen of known) {
+    const { size, root } = seen.checkpoint;
     if (size === offered.size || size === 0) continue;
     const proof = proofs.find(({ before }) => before === size);
     if (proof === undefined) from.push(size);
@@ -60,7 +60,7 @@ export function judgeCheckpoint(
       if (!continued.ok)
         return {
           kind: 'split',
-          known: one,
+          known: seen,
           detail: `its ${offered.size} entries do not extend the earlier ${size}: ${continued.reason}`,
         };
     }
@@ -83,7 +83,7 @@ function contradiction(a: Checkpoint, b: Checkpoint): string | null {
 /** A Merkle root over the latest checkpoint of each log, sorted by origin, so that one hash commits to all logs of a fleet. */
 export function fleetRoot(checkpoints: readonly Checkpoint[], hash: Hash): { readonly size: number; readonly root: Uint8Array } {
   const range = new MerkleRange(hash);
-  for (const one of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))
-    range.append(merkleLeaf(utf8(checkpointText(one)), hash));
+  for (const seen of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))
+    range.append(merkleLeaf(utf8(checkpointText(seen)), hash));
   return { size: range.size, root: range.root() };
 }

@@ -39,7 +39,7 @@ export type Admission =
   | { readonly ok: false; readonly reason: 'open' | 'probing'; readonly retryAfterMs: number };
 
 const FAILED = 0;
-const DONE = 1;
+const SUCCEEDED = 1;
 
 export class CircuitBreaker {
   readonly #rules: BreakerRules;
@@ -48,10 +48,10 @@ export class CircuitBreaker {
   #permit = 1;
   #since = 0;
   #openMs: number;
-  #inRow = 0;
-  #probing = 0;
-  #probed = 0;
-  #late = 0;
+  #consecutiveFailures = 0;
+  #probesInFlight = 0;
+  #probesSucceeded = 0;
+  #staleResults = 0;
 
   constructor(rules: BreakerRules) {
     const { windowMs, buckets, openMs, openMsMax, probes, probeMs, failuresMax, failurePermilleMax, consecutiveMax } = rules;
@@ -71,13 +71,13 @@ export class CircuitBreaker {
    * results that were ignored because their permit was outdated (`late`).
    */
   counts(now: number): { readonly failed: number; readonly done: number; readonly inRow: number; readonly late: number } {
-    return { failed: this.#counts.sum(FAILED, now), done: this.#counts.sum(DONE, now), inRow: this.#inRow, late: this.#late };
+    return { failed: this.#counts.sum(FAILED, now), done: this.#counts.sum(SUCCEEDED, now), inRow: this.#consecutiveFailures, late: this.#staleResults };
   }
 
   /** Returns the current state. A time-based transition is dated when it became due, not when this method was called. */
   state(now: number): BreakerState {
     const { probeMs } = this.#rules;
-    if (this.#state === 'half-open' && this.#probing > 0 && now - this.#since >= probeMs) this.#reopen(this.#since + probeMs);
+    if (this.#state === 'half-open' && this.#probesInFlight > 0 && now - this.#since >= probeMs) this.#reopen(this.#since + probeMs);
     if (this.#state === 'open' && now - this.#since >= this.#openMs) this.#enter('half-open', this.#since + this.#openMs);
     return this.#state;
   }
@@ -87,9 +87,9 @@ export class CircuitBreaker {
     const state = this.state(now);
     if (state === 'open') return { ok: false, reason: 'open', retryAfterMs: this.#since + this.#openMs - now };
     if (state === 'half-open') {
-      if (this.#probing + this.#probed >= this.#rules.probes)
+      if (this.#probesInFlight + this.#probesSucceeded >= this.#rules.probes)
         return { ok: false, reason: 'probing', retryAfterMs: this.#since + this.#rules.probeMs - now };
-      this.#probing += 1;
+      this.#probesInFlight += 1;
       this.#since = now; // the probe timeout runs from the latest probe
     }
     return { ok: true, permit: this.#permit };
@@ -98,7 +98,7 @@ export class CircuitBreaker {
   report(permit: number, ok: boolean, now: number): BreakerState {
     const state = this.state(now);
     if (permit !== this.#permit) {
-      this.#late += 1;
+      this.#staleResults += 1;
       return state;
     }
     if (state === 'half-open') {
@@ -106,20 +106,20 @@ export class CircuitBreaker {
         this.#reopen(now);
         return this.#state;
       }
-      this.#probing -= 1;
-      this.#probed += 1;
-      if (this.#probed === this.#rules.probes) this.#close(now);
+      this.#probesInFlight -= 1;
+      this.#probesSucceeded += 1;
+      if (this.#probesSucceeded === this.#rules.probes) this.#close(now);
       return this.#state;
     }
-    this.#counts.add(ok ? DONE : FAILED, now);
-    this.#inRow = ok ? 0 : this.#inRow + 1;
-    if (!ok && this.#isBroken(now)) this.#enter('open', now);
+    this.#counts.add(ok ? SUCCEEDED : FAILED, now);
+    this.#consecutiveFailures = ok ? 0 : this.#consecutiveFailures + 1;
+    if (!ok && this.#isOverThreshold(now)) this.#enter('open', now);
     return this.#state;
   }
 
   /** Call instead of `report` if the call ended without an informative result. If it was a probe, another probe may start. */
   withdraw(permit: number, now: number): void {
-    if (this.state(now) === 'half-open' && permit === this.#permit) this.#probing -= 1;
+    if (this.state(now) === 'half-open' && permit === this.#permit) this.#probesInFlight -= 1;
   }
 
   /** Forces the breaker open for the initial `openMs`, starting now. */
@@ -133,13 +133,13 @@ export class CircuitBreaker {
     this.#close(now);
   }
 
-  #isBroken(now: number): boolean {
+  #isOverThreshold(now: number): boolean {
     const { failuresMax, failurePermilleMax, volumeMin, consecutiveMax } = this.#rules;
     const failed = this.#counts.sum(FAILED, now);
-    const volume = failed + this.#counts.sum(DONE, now);
+    const volume = failed + this.#counts.sum(SUCCEEDED, now);
     return (
       (failuresMax !== null && failed >= failuresMax) ||
-      (consecutiveMax !== null && this.#inRow >= consecutiveMax) ||
+      (consecutiveMax !== null && this.#consecutiveFailures >= consecutiveMax) ||
       (failurePermilleMax !== null && volume >= volumeMin && failed * 1000 >= failurePermilleMax * volume)
     );
   }
@@ -152,7 +152,7 @@ export class CircuitBreaker {
   #close(now: number): void {
     this.#openMs = this.#rules.openMs;
     this.#counts.clear();
-    this.#inRow = 0;
+    this.#consecutiveFailures = 0;
     this.#enter('closed', now);
   }
 
@@ -160,7 +160,7 @@ export class CircuitBreaker {
     this.#state = state;
     this.#since = now;
     this.#permit += 1;
-    this.#probing = 0;
-    this.#probed = 0;
+    this.#probesInFlight = 0;
+    this.#probesSucceeded = 0;
   }
 }

@@ -16,14 +16,14 @@ it('a bulkhead lets in as many as it has places, in their order, and turns away 
       const bulkhead = new Bulkhead<number>(() => places, 3);
       for (const each of steps) {
         if (each === 'wait') {
-          expect(bulkhead.wait(next)).toBe(line!.length < 3);
+          expect(bulkhead.enqueue(next)).toBe(line!.length < 3);
           if (line!.length < 3) line!.push(next);
           next += 1;
         } else if (each === 'leave') {
           if (inside!.pop() !== undefined) bulkhead.leave();
         } else if ('places' in each) places = each.places;
         else {
-          expect(bulkhead.giveUp(each.givesUp)).toBe(line!.includes(each.givesUp));
+          expect(bulkhead.removeWaiting(each.givesUp)).toBe(line!.includes(each.givesUp));
           line = line!.filter((one) => one !== each.givesUp);
         }
         for (let one = bulkhead.enter(); one !== null; one = bulkhead.enter()) {

@@ -4,24 +4,24 @@
  * any time, and lowering it does not evict running work.
  */
 export class Bulkhead<T> {
-  readonly #places: () => number;
+  readonly #slotLimit: () => number;
   readonly #waitingMax: number;
   readonly #waiting: T[] = [];
-  #inside = 0;
+  #running = 0;
 
-  constructor(places: () => number, waitingMax: number) {
-    this.#places = places;
+  constructor(slotLimit: () => number, waitingMax: number) {
+    this.#slotLimit = slotLimit;
     this.#waitingMax = waitingMax;
   }
 
   get isEmpty(): boolean {
-    return this.#inside === 0 && this.#waiting.length === 0;
+    return this.#running === 0 && this.#waiting.length === 0;
   }
 
   /** Queues an item. Returns false if the queue is full. */
-  wait(one: T): boolean {
+  enqueue(item: T): boolean {
     if (this.#waiting.length >= this.#waitingMax) return false;
-    this.#waiting.push(one);
+    this.#waiting.push(item);
     return true;
   }
 
@@ -29,18 +29,18 @@ export class Bulkhead<T> {
    * Dequeues the oldest item if a slot is free, and otherwise returns null. The item occupies the slot until `leave` is called.
    */
   enter(): T | null {
-    if (this.#inside >= this.#places() || this.#waiting.length === 0) return null;
-    this.#inside += 1;
+    if (this.#running >= this.#slotLimit() || this.#waiting.length === 0) return null;
+    this.#running += 1;
     return this.#waiting.shift()!;
   }
 
   leave(): void {
-    this.#inside -= 1;
+    this.#running -= 1;
   }
 
   /** Removes an item from the queue. Returns false if it was not queued. */
-  giveUp(one: T): boolean {
-    const at = this.#waiting.indexOf(one);
+  removeWaiting(item: T): boolean {
+    const at = this.#waiting.indexOf(item);
     if (at >= 0) this.#waiting.splice(at, 1);
     return at >= 0;
   }

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../kernel/index.ts';
-import { type Counted, judgeCanary, percentileOf, rateBounds } from './canary.ts';
+import { type FailureCount, judgeCanary, percentileBucket, rateBounds } from './canary.ts';
 
-const counted: fc.Arbitrary<Counted> = fc
+const counted: fc.Arbitrary<FailureCount> = fc
   .tuple(fc.nat(100_000), fc.nat(1_000_000))
   .map(([of, share]) => ({ of, bad: Math.floor((of * share) / 1_000_000) }));
 const rules = { odds: 1_200, costMax: 10_000 };
@@ -52,7 +52,7 @@ describe('the bounds of a rate', () => {
 });
 
 describe('a canary', () => {
-  const judge = (now: Counted, next: Counted, share = 50, allowed = 0) => judgeCanary({ now, next, allowed }, share, rules);
+  const judge = (now: FailureCount, next: FailureCount, share = 50, allowed = 0) => judgeCanary({ now, next, allowed }, share, rules);
 
   it('that fails each time is worse after four messages, beside a hundred that went well', () => {
     expect(judge({ of: 100, bad: 0 }, { of: 3, bad: 3 })).toBe('open');
@@ -76,7 +76,7 @@ describe('a canary', () => {
 });
 
 it('a share of many keys is that share of them, the same each time', () => {
-  const of = (share: number) => Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileOf(key) < share);
+  const of = (share: number) => Array.from({ length: 10_000 }, (_, n) => `key ${n}`).filter((key) => percentileBucket(key) < share);
   expect(Math.abs(of(5).length - 500)).toBeLessThan(100);
   const half = new Set(of(50)); // who is in stays in when the share grows
   expect(of(5).every((key) => half.has(key))).toBe(true);

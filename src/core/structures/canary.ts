@@ -14,15 +14,15 @@ const MILLION = 1_000_000;
 const HALF_LN_2PI = 0.9189385332046727;
 
 /** `bad` failures among `of` observations. */
-export interface Counted {
+export interface FailureCount {
   readonly of: number;
   readonly bad: number;
 }
 
 /** The counts of one kind of failure for the current version (`now`) and the canary (`next`). */
-export interface Compared {
-  readonly now: Counted;
-  readonly next: Counted;
+export interface CanaryComparison {
+  readonly now: FailureCount;
+  readonly next: FailureCount;
   /** The failure rate, per million, that is acceptable regardless of how the current version performs. */
   readonly allowed: number;
 }
@@ -41,33 +41,33 @@ export interface CanaryRules {
 export type CanaryVerdict = 'worse' | 'harmless' | 'open';
 
 /** Judges one kind of failure. `share` is the percentage of traffic that the canary would get in the next step. */
-export function judgeCanary({ now, next, allowed }: Compared, share: number, { odds, costMax }: CanaryRules): CanaryVerdict {
+export function judgeCanary({ now, next, allowed }: CanaryComparison, share: number, { odds, costMax }: CanaryRules): CanaryVerdict {
   const [before, after] = [rateBounds(now, odds), rateBounds(next, odds)];
   if (after.low > Math.max(allowed, before.high)) return 'worse';
   return (after.high - Math.max(allowed, before.low)) * share <= costMax * 100 ? 'harmless' : 'open';
 }
 
 /** Confidence bounds on a failure rate, in millionths and rounded outwards. O(1). */
-export function rateBounds({ of, bad }: Counted, odds: number): { readonly low: number; readonly high: number } {
+export function rateBounds({ of, bad }: FailureCount, odds: number): { readonly low: number; readonly high: number } {
   assert(bad >= 0 && bad <= of, `${bad} of ${of}`);
   if (of === 0) return { low: 0, high: MILLION };
-  const seen = lnFactorial(of) - lnFactorial(bad) - lnFactorial(of - bad) + naturalLog(of + 1) + naturalLog(odds);
-  const isOut = (rate: number): boolean => {
+  const logCoefficient = lnFactorial(of) - lnFactorial(bad) - lnFactorial(of - bad) + naturalLog(of + 1) + naturalLog(odds);
+  const isRejected = (rate: number): boolean => {
     if ((rate === 0 && bad > 0) || (rate === MILLION && bad < of)) return true;
-    const yes = bad === 0 ? 0 : bad * naturalLog(rate / MILLION);
-    return seen + yes + (bad === of ? 0 : (of - bad) * naturalLog(1 - rate / MILLION)) <= 0;
+    const logFailures = bad === 0 ? 0 : bad * naturalLog(rate / MILLION);
+    return logCoefficient + logFailures + (bad === of ? 0 : (of - bad) * naturalLog(1 - rate / MILLION)) <= 0;
   };
   // The rejected rates lie on both sides of the observed rate. Find the closest one on each side.
   const middle = Math.floor((bad * MILLION) / of);
-  return { low: isOut(0) ? nearest(0, middle, isOut) : 0, high: isOut(MILLION) ? nearest(MILLION, middle + 1, isOut) : MILLION };
+  return { low: isRejected(0) ? lastSatisfying(0, middle, isRejected) : 0, high: isRejected(MILLION) ? lastSatisfying(MILLION, middle + 1, isRejected) : MILLION };
 }
 
 /** Binary search from `out`, which satisfies the predicate, towards `within`. Returns the last integer that satisfies it. */
-function nearest(out: number, within: number, holds: (one: number) => boolean): number {
+function lastSatisfying(out: number, within: number, predicate: (value: number) => boolean): number {
   let [yes, no] = [out, within];
   while (Math.abs(no - yes) > 1) {
     const between = Math.floor((yes + no) / 2);
-    if (holds(between)) yes = between;
+    if (predicate(between)) yes = between;
     else no = between;
   }
   return yes;
@@ -86,7 +86,7 @@ function lnFactorial(n: number): number {
 const hash = new Int32Array(2);
 
 /** Hashes a string to a stable bucket from 0 to 99. A canary with a share of n percent gets the buckets below n. */
-export function percentileOf(text: string): number {
+export function percentileBucket(text: string): number {
   hashKey([0x736b, 0x6569], text, hash);
   return (hash[0]! >>> 0) % 100;
 }

@@ -58,7 +58,7 @@ describe('the capability matcher', () => {
           .slice(0, query.limit);
         const costs = agents.map(({ cost }) => cost);
         expect(matcher.match(query, costs)).toEqual(expected);
-        const left = matcher.whyNobody(query).at(-1)!.leftWithAllBefore;
+        const left = matcher.explainNoMatch(query).at(-1)!.leftWithAllBefore;
         expect(left).toBe(agents.filter(fits).length);
       }),
     );
@@ -71,13 +71,13 @@ describe('the capability matcher', () => {
     matcher.describe(2, [{ capability: 'plan' }], { sector: 'eu' });
     const query = { needs: [{ capability: 'gpu', level: 3 }], attributes: { sector: 'eu' }, limit: 1 };
     expect(matcher.match(query)).toEqual([]);
-    expect(matcher.whyNobody(query)).toEqual([
+    expect(matcher.explainNoMatch(query)).toEqual([
       { term: 'gpu >= 3', have: 1, leftWithAllBefore: 1 },
       { term: '"sector" = "eu"', have: 2, leftWithAllBefore: 0 },
       { term: 'available', have: 3, leftWithAllBefore: 0 },
     ]);
     matcher.setAvailable(0, false);
-    expect(matcher.whyNobody(query).at(-1)).toMatchObject({ term: 'available', have: 2 });
+    expect(matcher.explainNoMatch(query).at(-1)).toMatchObject({ term: 'available', have: 2 });
   });
 
   it('refuses terms above its bound, and has room again when those before are gone', () => {

@@ -22,7 +22,7 @@ export interface MatchQuery {
   readonly limit: number;
 }
 
-/** Explains an empty match with one row for each term, such as `gpu >= 2`, `class = edge` or `available`. See `whyNobody`. */
+/** Explains an empty match with one row for each term, such as `gpu >= 2`, `class = edge` or `available`. See `explainNoMatch`. */
 export type NoMatch = readonly { readonly term: string; readonly have: number; readonly leftWithAllBefore: number }[];
 
 export const LEVELS_MAX = 8;
@@ -61,10 +61,10 @@ export class CapabilityMatcher {
       checkLevel(level);
       for (let each = 1; each <= level; each++) terms.add(levelTerm({ capability, level: each }));
     }
-    let fresh = 0;
-    for (const term of terms) if (!this.#terms.has(term)) fresh += 1;
-    if (this.#terms.size + fresh > TERMS_MAX) this.#forgetUnused();
-    if (this.#terms.size + fresh > TERMS_MAX) return false;
+    let newTerms = 0;
+    for (const term of terms) if (!this.#terms.has(term)) newTerms += 1;
+    if (this.#terms.size + newTerms > TERMS_MAX) this.#dropUnusedTerms();
+    if (this.#terms.size + newTerms > TERMS_MAX) return false;
     this.remove(agent);
     for (const term of terms) {
       let bits = this.#terms.get(term);
@@ -124,7 +124,7 @@ export class CapabilityMatcher {
    * For each required term, counts the agents that satisfy it (`have`) and those that also satisfy all earlier terms
    * (`leftWithAllBefore`). The first zero in the latter shows which combination no agent has.
    */
-  whyNobody(query: MatchQuery): NoMatch {
+  explainNoMatch(query: MatchQuery): NoMatch {
     const left = new Int32Array(this.#words).fill(-1);
     return [...this.#required(query), 'available'].map((term) => {
       const bits = term === 'available' ? this.#available : this.#bits(term);
@@ -137,7 +137,7 @@ export class CapabilityMatcher {
     return [...needs.map(levelTerm), ...Object.entries(attributes).map(([name, value]) => attributeTerm(name, value))];
   }
 
-  #forgetUnused(): void {
+  #dropUnusedTerms(): void {
     for (const [term, bits] of this.#terms) if (bits.every((word) => word === 0)) this.#terms.delete(term);
   }
 

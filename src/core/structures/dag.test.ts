@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { buildDag, dagOfNeeds } from './dag.ts';
+import { buildDag, buildDependencyDag } from './dag.ts';
 
 describe('a dag of needs', () => {
   it('orders every task after what it needs, smaller index first', () => {
-    const built = dagOfNeeds([
+    const built = buildDependencyDag([
       { id: 'test', needs: ['build', 'lint'] },
       { id: 'lint', needs: [] },
       { id: 'build', needs: ['lint', 'lint'] },
@@ -15,7 +15,7 @@ describe('a dag of needs', () => {
   });
 
   it('names a cycle as the path that closes it, apart from tasks that merely hang on it', () => {
-    const built = dagOfNeeds([
+    const built = buildDependencyDag([
       { id: 'after', needs: ['a'] },
       { id: 'a', needs: ['b'] },
       { id: 'b', needs: ['c', 'free'] },
@@ -28,7 +28,7 @@ describe('a dag of needs', () => {
   });
 
   it('names duplicate ids and unknown needs, all of them', () => {
-    const built = dagOfNeeds([
+    const built = buildDependencyDag([
       { id: 'a', needs: ['ghost'] },
       { id: 'a', needs: [] },
       { id: '__proto__', needs: ['constructor'] },

@@ -72,21 +72,21 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
   const order = new Int32Array(size);
   const depth = new Int32Array(size);
   const waiting = new Int32Array(size);
-  let known = 0;
+  let orderedCount = 0;
   for (let i = 0; i < size; i++) {
     waiting[i] = predecessorStart[i + 1]! - predecessorStart[i]!;
-    if (waiting[i] === 0) order[known++] = i;
+    if (waiting[i] === 0) order[orderedCount++] = i;
   }
-  for (let at = 0; at < known; at++) {
+  for (let at = 0; at < orderedCount; at++) {
     const i = order[at]!;
-    const below = depth[i]! + 1;
+    const childDepth = depth[i]! + 1;
     for (let e = successorStart[i]!; e < successorStart[i + 1]!; e++) {
       const j = successor[e]!;
-      if (depth[j]! < below) depth[j] = below;
-      if (--waiting[j]! === 0) order[known++] = j;
+      if (depth[j]! < childDepth) depth[j] = childDepth;
+      if (--waiting[j]! === 0) order[orderedCount++] = j;
     }
   }
-  if (known < size) return { ok: false, cycles: findCycles(size, waiting, predecessorStart, predecessor) };
+  if (orderedCount < size) return { ok: false, cycles: findCycles(size, waiting, predecessorStart, predecessor) };
   return {
     ok: true,
     dag: {
@@ -110,22 +110,22 @@ export function buildDag(size: number, from: ArrayLike<number>, to: ArrayLike<nu
  */
 function findCycles(size: number, waiting: Int32Array, start: Int32Array, predecessor: Int32Array): number[][] {
   const cycles: number[][] = [];
-  const walkOf = new Int32Array(size); // the number of the walk that visited each node, or 0
+  const visitedBy = new Int32Array(size); // the number of the walk that visited each node, or 0
   for (let first = 0, walk = 1; first < size && cycles.length < CYCLES_MAX; first++, walk++) {
     const path: number[] = [];
     let i = first;
-    while (waiting[i]! > 0 && walkOf[i] === 0) {
-      walkOf[i] = walk;
+    while (waiting[i]! > 0 && visitedBy[i] === 0) {
+      visitedBy[i] = walk;
       path.push(i);
       let e = start[i]!;
       while (waiting[predecessor[e]!] === 0) e++;
       i = predecessor[e]!;
     }
-    if (path.length === 0 || walkOf[i] !== walk) continue; // no new cycle: the node is ordered, or an earlier walk got here first
+    if (path.length === 0 || visitedBy[i] !== walk) continue; // no new cycle: the node is ordered, or an earlier walk got here first
     const cycle = path.slice(path.indexOf(i)).toReversed(); // the walk went against the edges
     const smallest = cycle.indexOf(cycle.reduce((a, b) => Math.min(a, b)));
-    const turned = [...cycle.slice(smallest), ...cycle.slice(0, smallest)];
-    cycles.push([...turned, turned[0]!]);
+    const rotated = [...cycle.slice(smallest), ...cycle.slice(0, smallest)];
+    cycles.push([...rotated, rotated[0]!]);
   }
   return cycles;
 }
@@ -150,7 +150,7 @@ export type NamedDag =
  * Builds a dependency graph with an edge from each dependency to its dependent. Node i is `nodes[i]`, all weights are 0, and
  * duplicate dependencies count once. Cycles are reported only if there are no duplicate or unknown ids.
  */
-export function dagOfNeeds(nodes: readonly Node[]): NamedDag {
+export function buildDependencyDag(nodes: readonly Node[]): NamedDag {
   const problems: NameProblem[] = [];
   const at = new Map<string, number>();
   nodes.forEach((node, i) => {

@@ -15,7 +15,7 @@ export interface RateLimit {
 
 export class GcraTable {
   readonly #limits: readonly RateLimit[];
-  readonly #limitOf: Uint8Array;
+  readonly #limitIndexByKey: Uint8Array;
   readonly #fullAt: Float64Array; // in units of 1/count ms since `origin`
   readonly #origin: number;
 
@@ -30,7 +30,7 @@ export class GcraTable {
       assert(count <= 1_000_000, `a limit of ${count} in ${perMs} ms: at most 1,000,000, so that 200 years stay exact`);
     }
     this.#limits = limits;
-    this.#limitOf = new Uint8Array(keys);
+    this.#limitIndexByKey = new Uint8Array(keys);
     this.#fullAt = new Float64Array(keys);
     this.#origin = origin;
   }
@@ -38,7 +38,7 @@ export class GcraTable {
   /** Assigns `limits[limit]` to the key and refills its bucket. */
   setLimit(key: number, limit: number): void {
     assert(limit < this.#limits.length, `limit ${limit} of ${this.#limits.length}`);
-    this.#limitOf[key] = limit;
+    this.#limitIndexByKey[key] = limit;
     this.#fullAt[key] = 0;
   }
 
@@ -47,7 +47,7 @@ export class GcraTable {
    * `cost` exceeds the burst.
    */
   take(key: number, now: number, cost = 1): number {
-    const { count, perMs, burst } = this.#limits[this.#limitOf[key]!]!;
+    const { count, perMs, burst } = this.#limits[this.#limitIndexByKey[key]!]!;
     if (cost > burst) return Infinity;
     const at = (now - this.#origin) * count;
     const fullAt = Math.max(this.#fullAt[key]!, at) + cost * perMs;
@@ -59,7 +59,7 @@ export class GcraTable {
 
   /** The number of whole units that the key could take now. */
   left(key: number, now: number): number {
-    const { count, perMs, burst } = this.#limits[this.#limitOf[key]!]!;
+    const { count, perMs, burst } = this.#limits[this.#limitIndexByKey[key]!]!;
     const used = Math.max(0, this.#fullAt[key]! - (now - this.#origin) * count);
     return Math.floor((burst * perMs - used) / perMs);
   }

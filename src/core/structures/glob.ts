@@ -29,7 +29,7 @@ type Token =
 
 const SLASH = 47;
 
-class Refused extends Error {}
+class InvalidPatternError extends Error {}
 
 /**
  * Compiles a pattern. An invalid one gives `ok: false` instead of an exception. `literal` is true if the pattern is one path
@@ -37,29 +37,29 @@ class Refused extends Error {}
  */
 export function compileGlob(pattern: string): Glob {
   try {
-    const automata = read(pattern);
+    const automata = parsePattern(pattern);
     const literal = automata.length === 2 && automata[0]!.every((token) => token.kind === 'character');
     return { ok: true, pattern, literal, matches: (path) => automata.some((tokens) => matches(tokens, path.normalize('NFC'))) };
   } catch (error) {
-    if (error instanceof Refused) return { ok: false, why: error.message };
+    if (error instanceof InvalidPatternError) return { ok: false, why: error.message };
     throw error;
   }
 }
 
-function read(pattern: string): Token[][] {
-  if (pattern.length > PATTERN_MAX) throw new Refused(`is longer than ${PATTERN_MAX} characters`);
+function parsePattern(pattern: string): Token[][] {
+  if (pattern.length > PATTERN_MAX) throw new InvalidPatternError(`is longer than ${PATTERN_MAX} characters`);
   let text = pattern
     .trim()
     .normalize('NFC')
     .replace(/\/{2,}/g, '/');
   while (text.startsWith('./')) text = text.slice(2);
-  if (text === '' || text === '.') throw new Refused('is empty: use ** to match everything');
-  if (text.startsWith('!')) throw new Refused('starts with !: negated patterns are not supported');
-  if (text.startsWith('/')) throw new Refused('starts with /: paths are relative to the repository root');
-  if (text.includes('\0')) throw new Refused('contains a NUL character');
-  if (text.split('/').includes('..')) throw new Refused('contains .., which points outside the repository');
-  return alternatives(text).flatMap((one) => {
-    if (one.startsWith('/') || one.split('/').includes('..')) throw new Refused('points outside the repository');
+  if (text === '' || text === '.') throw new InvalidPatternError('is empty: use ** to match everything');
+  if (text.startsWith('!')) throw new InvalidPatternError('starts with !: negated patterns are not supported');
+  if (text.startsWith('/')) throw new InvalidPatternError('starts with /: paths are relative to the repository root');
+  if (text.includes('\0')) throw new InvalidPatternError('contains a NUL character');
+  if (text.split('/').includes('..')) throw new InvalidPatternError('contains .., which points outside the repository');
+  return expandBraces(text).flatMap((one) => {
+    if (one.startsWith('/') || one.split('/').includes('..')) throw new InvalidPatternError('points outside the repository');
     if (one.endsWith('/')) return [tokenize(`${one}**`)];
     const last = one.slice(one.lastIndexOf('/') + 1);
     return /[*?[]/.test(last) ? [tokenize(one)] : [tokenize(one), tokenize(`${one}/**`)];
@@ -67,28 +67,28 @@ function read(pattern: string): Token[][] {
 }
 
 /** Expands braces, including nested ones: `{a,b}c` gives `ac` and `bc`. */
-function alternatives(text: string): string[] {
-  let done: string[] = [''];
+function expandBraces(text: string): string[] {
+  let expanded: string[] = [''];
   for (let i = 0; i < text.length; i++) {
     const char = text[i]!;
-    if (char === '}') throw new Refused('has a } without {');
+    if (char === '}') throw new InvalidPatternError('has a } without {');
     if (char === '\\' || char === '[') {
       const end = char === '\\' ? i + 1 : endOfClass(text, i);
       const part = text.slice(i, end + 1);
-      done = done.map((start) => start + part);
+      expanded = expanded.map((start) => start + part);
       i = end;
     } else if (char === '{') {
-      const { options, end } = braces(text, i);
-      const inner = options.flatMap((option) => alternatives(option));
-      if (done.length * inner.length > ALTERNATIVES_MAX) throw new Refused(`has more than ${ALTERNATIVES_MAX} alternatives`);
-      done = done.flatMap((start) => inner.map((option) => start + option));
+      const { options, end } = splitBraceGroup(text, i);
+      const inner = options.flatMap((option) => expandBraces(option));
+      if (expanded.length * inner.length > ALTERNATIVES_MAX) throw new InvalidPatternError(`has more than ${ALTERNATIVES_MAX} alternatives`);
+      expanded = expanded.flatMap((start) => inner.map((option) => start + option));
       i = end;
-    } else done = done.map((start) => start + char);
+    } else expanded = expanded.map((start) => start + char);
   }
-  return done;
+  return expanded;
 }
 
-function braces(text: string, open: number): { options: string[]; end: number } {
+function splitBraceGroup(text: string, open: number): { options: string[]; end: number } {
   const options: string[] = [];
   let depth = 0;
   let from = open + 1;
@@ -97,7 +97,7 @@ function braces(text: string, open: number): { options: string[]; end: number } 
     if (char === '\\') i++;
     else if (char === '[') i = endOfClass(text, i);
     else if (char === '{') {
-      if (++depth > 4) throw new Refused('nests braces deeper than 4');
+      if (++depth > 4) throw new InvalidPatternError('nests braces deeper than 4');
     } else if (char === ',' && depth === 1) {
       options.push(text.slice(from, i));
       from = i + 1;
@@ -106,7 +106,7 @@ function braces(text: string, open: number): { options: string[]; end: number } 
       return { options, end: i };
     }
   }
-  throw new Refused('has a { without }');
+  throw new InvalidPatternError('has a { without }');
 }
 
 function endOfClass(text: string, open: number): number {
@@ -114,7 +114,7 @@ function endOfClass(text: string, open: number): number {
   if (text[i] === '!' || text[i] === '^') i++;
   if (text[i] === ']') i++; // a leading ] is a member of the class, as in []a]
   while (i < text.length && text[i] !== ']') i += text[i] === '\\' ? 2 : 1;
-  if (i >= text.length) throw new Refused('has a [ without ]');
+  if (i >= text.length) throw new InvalidPatternError('has a [ without ]');
   return i;
 }
 
@@ -135,10 +135,10 @@ function tokenize(text: string): Token[] {
     } else if (char === '?') found.push({ kind: 'any' });
     else if (char === '[') {
       const end = endOfClass(text, i);
-      found.push(classOf(text.slice(i + 1, end)));
+      found.push(parseCharacterClass(text.slice(i + 1, end)));
       i = end;
     } else {
-      if (char === '\\' && ++i >= text.length) throw new Refused('ends in a backslash');
+      if (char === '\\' && ++i >= text.length) throw new InvalidPatternError('ends in a backslash');
       const code = text.codePointAt(i)!;
       found.push({ kind: 'character', code });
       if (code > 0xffff) i++;
@@ -147,7 +147,7 @@ function tokenize(text: string): Token[] {
   return found;
 }
 
-function classOf(body: string): Token {
+function parseCharacterClass(body: string): Token {
   const not = body.startsWith('!') || body.startsWith('^');
   const codes = Array.from(not ? body.slice(1) : body, (char) => char.codePointAt(0)!);
   const ranges: [number, number][] = [];
@@ -157,7 +157,7 @@ function classOf(body: string): Token {
     if (codes[i + 1] === 45 && i + 2 < codes.length) {
       i += 2;
       if (codes[i] === 92 && i + 1 < codes.length) i++;
-      if (codes[i]! < low) throw new Refused('has a character range in reverse order');
+      if (codes[i]! < low) throw new InvalidPatternError('has a character range in reverse order');
       ranges.push([low, codes[i]!]);
     } else ranges.push([low, low]);
   }
@@ -167,19 +167,19 @@ function classOf(body: string): Token {
 /** Simulates the automaton. State i is active if the first i tokens can match the part of the path read so far. */
 function matches(pattern: readonly Token[], path: string): boolean {
   const end = pattern.length;
-  let now = new Uint8Array(end + 1);
+  let active = new Uint8Array(end + 1);
   let next = new Uint8Array(end + 1);
   // Activates a state. If its token can match the empty string, the next state is activated too.
   const enter = (set: Uint8Array, at: number): void => {
     set[at] = 1;
     while (at < end && (pattern[at]!.kind === 'star' || pattern[at]!.kind === 'segments')) set[++at] = 1;
   };
-  enter(now, 0);
+  enter(active, 0);
   for (const char of path) {
     const code = char.codePointAt(0)!;
     next.fill(0);
     for (let at = 0; at < end; at++) {
-      if (now[at] === 0) continue;
+      if (active[at] === 0) continue;
       const token = pattern[at]!;
       switch (token.kind) {
         case 'character':
@@ -205,7 +205,7 @@ function matches(pattern: readonly Token[], path: string): boolean {
           break;
       }
     }
-    [now, next] = [next, now];
+    [active, next] = [next, active];
   }
-  return now[end] === 1;
+  return active[end] === 1;
 }

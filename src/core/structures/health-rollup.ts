@@ -51,7 +51,7 @@ export class HealthRollup {
     const height = new Int32Array(size);
     for (const { permille } of rules) assert(permille >= 0 && permille <= 1000, `a share of ${permille} in a thousand`);
     for (let node = 0; node < size; node++) {
-      const up = this.#parent[node]!;
+      const parentNode = this.#parent[node]!;
       if (height[node]! > 0) {
         assert(
           height[node]! <= rules.length,
@@ -59,14 +59,14 @@ export class HealthRollup {
         );
         this.#permille[node] = rules[height[node]! - 1]!.permille;
       }
-      if (up === -1) continue;
-      assert(up > node && up < size, `the parent of ${node} is ${up}: greater than the node and below ${size}`);
-      height[up] = Math.max(height[up]!, height[node]! + 1);
+      if (parentNode === -1) continue;
+      assert(parentNode > node && parentNode < size, `the parent of ${node} is ${parentNode}: greater than the node and below ${size}`);
+      height[parentNode] = Math.max(height[parentNode]!, height[node]! + 1);
     }
   }
 
   state(node: number): Health | null {
-    return nameOf(this.#state[node]!);
+    return healthName(this.#state[node]!);
   }
 
   /** Counts the agents in the node's subtree by state. For a leaf, that is the agent itself. */
@@ -87,18 +87,18 @@ export class HealthRollup {
     const to = health === null ? ABSENT : HEALTH_STATES.indexOf(health);
     const from = this.#state[agent]!;
     if (from === to) return [];
-    for (let node = agent; node !== -1; node = this.#parent[node]!) move(this.#leaves, node, from, to);
+    for (let node = agent; node !== -1; node = this.#parent[node]!) moveCount(this.#leaves, node, from, to);
     const changes: HealthChange[] = [];
     let [before, after] = [from, to];
     for (let node = agent; before !== after;) {
       this.#state[node] = after;
-      changes.push({ node, from: nameOf(before), to: nameOf(after) });
-      const up = this.#parent[node]!;
-      if (up === -1) break;
-      move(this.#children, up, before, after);
-      before = this.#state[up]!;
-      after = this.#rolledUp(up);
-      node = up;
+      changes.push({ node, from: healthName(before), to: healthName(after) });
+      const parentNode = this.#parent[node]!;
+      if (parentNode === -1) break;
+      moveCount(this.#children, parentNode, before, after);
+      before = this.#state[parentNode]!;
+      after = this.#rolledUp(parentNode);
+      node = parentNode;
     }
     return changes;
   }
@@ -115,12 +115,12 @@ export class HealthRollup {
   }
 }
 
-function move(counts: Int32Array, node: number, from: number, to: number): void {
+function moveCount(counts: Int32Array, node: number, from: number, to: number): void {
   if (from !== ABSENT) counts[node * STATES + from]! -= 1;
   if (to !== ABSENT) counts[node * STATES + to]! += 1;
 }
 
-function nameOf(state: number): Health | null {
+function healthName(state: number): Health | null {
   return state === ABSENT ? null : HEALTH_STATES[state]!;
 }
 

@@ -44,15 +44,15 @@ function meanCosts({ dag, processors, cost }: ScheduleProblem): Float64Array {
   const mean = new Float64Array(dag.size);
   for (let i = 0; i < dag.size; i++) {
     let sum = 0;
-    let able = 0;
+    let capableCount = 0;
     for (let p = 0; p < processors; p++) {
       const c = cost[i * processors + p]!;
       if (c === Infinity) continue;
       sum += c;
-      able++;
+      capableCount++;
     }
-    assert(able > 0, `no processor can run task ${i}`);
-    mean[i] = sum / able;
+    assert(capableCount > 0, `no processor can run task ${i}`);
+    mean[i] = sum / capableCount;
   }
   return mean;
 }
@@ -71,8 +71,8 @@ function upward(dag: Dag, mean: Float64Array): Float64Array {
     const i = dag.order[at]!;
     let longest = 0;
     for (let e = dag.successorStart[i]!; e < dag.successorStart[i + 1]!; e++) {
-      const way = dag.successorWeight[e]! + rank[dag.successor[e]!]!;
-      if (way > longest) longest = way;
+      const pathLength = dag.successorWeight[e]! + rank[dag.successor[e]!]!;
+      if (pathLength > longest) longest = pathLength;
     }
     rank[i] = mean[i]! + longest;
   }
@@ -166,7 +166,7 @@ class Placement {
     this.finish[i] = best;
     this.processor[i] = bestProcessor;
     if (best > this.makespan) this.makespan = best;
-    this.#take(bestProcessor, bestGap, start, best);
+    this.#occupyGap(bestProcessor, bestGap, start, best);
   }
 
   /** The index of the first gap on processor `p` that fits a task of duration `c` starting at or after `ready`. */
@@ -185,7 +185,7 @@ class Placement {
     return low;
   }
 
-  #take(p: number, gap: number, start: number, finish: number): void {
+  #occupyGap(p: number, gap: number, start: number, finish: number): void {
     const starts = this.#gapStart[p]!;
     const ends = this.#gapEnd[p]!;
     const before = start > starts[gap]!;
@@ -201,7 +201,7 @@ class Placement {
     }
   }
 
-  done(order: Int32Array): Schedule {
+  toSchedule(order: Int32Array): Schedule {
     return { start: this.start, finish: this.finish, processor: this.processor, makespan: this.makespan, order };
   }
 }
@@ -211,19 +211,19 @@ export function heft(problem: ScheduleProblem, options: { readonly insertion: bo
   const order = byRank(problem.dag, upwardRanks(problem));
   const placement = new Placement(problem, options.insertion);
   for (const i of order) placement.place(i);
-  return placement.done(order);
+  return placement.toSchedule(order);
 }
 
 /** Computes lower bounds on the makespan of any schedule, and the best time on a single processor. */
 export function bounds(problem: ScheduleProblem): Bounds {
   const { dag, processors, cost } = problem;
   const least = new Float64Array(dag.size).fill(Infinity);
-  const alone = new Float64Array(processors);
+  const totalByProcessor = new Float64Array(processors);
   let work = 0;
   for (let i = 0; i < dag.size; i++) {
     for (let p = 0; p < processors; p++) {
       const c = cost[i * processors + p]!;
-      alone[p]! += c;
+      totalByProcessor[p]! += c;
       if (c < least[i]!) least[i] = c;
     }
     work += least[i]!;
@@ -253,6 +253,6 @@ export function bounds(problem: ScheduleProblem): Bounds {
     criticalLength,
     area,
     lower: Math.max(criticalLength, area),
-    sequential: alone.reduce((a, b) => Math.min(a, b), Infinity),
+    sequential: totalByProcessor.reduce((a, b) => Math.min(a, b), Infinity),
   };
 }

@@ -1,10 +1,10 @@
 /** Deterministic algorithms and data structures without domain knowledge. None reads a clock; callers pass in the time. */
 export { type Coverage, coverageShares, shapleyValues, type Worth } from './credit.ts';
-export { buildDag, type Dag, dagOfNeeds, type DagResult, type NamedDag, type NameProblem } from './dag.ts';
+export { buildDag, type Dag, buildDependencyDag, type DagResult, type NamedDag, type NameProblem } from './dag.ts';
 export { bounds, type Bounds, heft, type Schedule, type ScheduleProblem, upwardRanks } from './heft.ts';
 export { layered, type Layered } from './layered.ts';
 export { compileGlob, type Glob } from './glob.ts';
-export { type Added, hashKey, type KeySecret, KeyTable } from './key-table.ts';
+export { type KeyAddResult, hashKey, type KeySecret, KeyTable } from './key-table.ts';
 export {
   checkConsistency,
   checkInclusion,
@@ -36,10 +36,10 @@ export {
 export {
   type CanaryRules,
   type CanaryVerdict,
-  type Compared,
-  type Counted,
+  type CanaryComparison,
+  type FailureCount,
   judgeCanary,
-  percentileOf,
+  percentileBucket,
   rateBounds,
 } from './canary.ts';
 export { Bulkhead } from './bulkhead.ts';

@@ -21,7 +21,7 @@ const CAPACITY_MAX = 50_331_648; // 1 GiB
 /**
  * `known`: the key is present and unexpired. `full`: the key was not added, because the table has no space until a key expires.
  */
-export type Added = 'added' | 'known' | 'full';
+export type KeyAddResult = 'added' | 'known' | 'full';
 
 export class KeyTable {
   readonly capacity: number;
@@ -57,7 +57,7 @@ export class KeyTable {
   }
 
   /** Stores a key until `expiresAt`, an integer from 1 to 2^53 - 1. A key that is present and unexpired keeps its expiry. */
-  add(low: number, high: number, expiresAt: number, now: number): Added {
+  add(low: number, high: number, expiresAt: number, now: number): KeyAddResult {
     this.#sweep(now);
     let at = this.#find(low, high);
     if (at >= 0) {
@@ -93,7 +93,7 @@ export class KeyTable {
   }
 
   #sweep(now: number): void {
-    for (let passed = 0; passed < SWEEP_EACH || (this.#size >= this.capacity && passed < SWEEP_FULL); passed++) {
+    for (let swept = 0; swept < SWEEP_EACH || (this.#size >= this.capacity && swept < SWEEP_FULL); swept++) {
       if (!this.#isEmpty(this.#cursor) && this.#expiry(this.#cursor) <= now) this.#remove(this.#cursor);
       else this.#cursor = (this.#cursor + 1) & this.#mask; // a removal keeps the cursor, to check the key that shifted in
     }
@@ -104,8 +104,8 @@ export class KeyTable {
     const words = this.#words;
     const mask = this.#mask;
     for (let at = (gap + 1) & mask; !this.#isEmpty(at); at = (at + 1) & mask) {
-      const home = words[at * WORDS]! & mask;
-      if (((at - home) & mask) < ((at - gap) & mask)) continue; // the key cannot move before its preferred slot
+      const preferredSlot = words[at * WORDS]! & mask;
+      if (((at - preferredSlot) & mask) < ((at - gap) & mask)) continue; // the key cannot move before its preferred slot
       for (let i = 0; i < WORDS; i++) words[gap * WORDS + i] = words[at * WORDS + i]!;
       gap = at;
     }

@@ -6,37 +6,37 @@
  * For example, with six buckets, bucket 0 has been split into 0 and 4, and bucket 1 into 1 and 5. Bucket 2 is next. After bucket
  * 3 there are eight, and the next round of splits starts at bucket 0.
  */
-const ENTRIES = 64; // the average bucket size; splitting a bucket takes under 0.1 ms
+const ENTRIES_PER_BUCKET = 64; // the average bucket size; splitting a bucket takes under 0.1 ms
 
 export class LargeMap<K extends string | number, V> {
   readonly #buckets: Map<K, V>[] = [new Map()];
   /** The number of buckets at the start of the current round of splits. Always a power of two. */
   #round = 1;
   #size = 0;
-  #turn = 0;
+  #takeCursor = 0;
 
   get size(): number {
     return this.#size;
   }
 
   has(key: K): boolean {
-    return this.#bucketOf(key).has(key);
+    return this.#bucketFor(key).has(key);
   }
 
   get(key: K): V | undefined {
-    return this.#bucketOf(key).get(key);
+    return this.#bucketFor(key).get(key);
   }
 
   set(key: K, value: V): void {
-    const bucket = this.#bucketOf(key);
+    const bucket = this.#bucketFor(key);
     const before = bucket.size;
     bucket.set(key, value);
     this.#size += bucket.size - before;
-    if (this.#size > this.#buckets.length * ENTRIES) this.#split();
+    if (this.#size > this.#buckets.length * ENTRIES_PER_BUCKET) this.#split();
   }
 
   delete(key: K): boolean {
-    const had = this.#bucketOf(key).delete(key);
+    const had = this.#bucketFor(key).delete(key);
     if (had) this.#size -= 1;
     return had;
   }
@@ -44,8 +44,8 @@ export class LargeMap<K extends string | number, V> {
   /** Removes and returns an arbitrary entry. Every entry is eventually returned, even if others are added in the meantime. */
   take(): readonly [K, V] | undefined {
     if (this.#size === 0) return undefined;
-    for (; ; this.#turn += 1) {
-      const bucket = this.#buckets[this.#turn % this.#buckets.length]!;
+    for (; ; this.#takeCursor += 1) {
+      const bucket = this.#buckets[this.#takeCursor % this.#buckets.length]!;
       for (const entry of bucket) {
         this.delete(entry[0]);
         return entry;
@@ -60,10 +60,10 @@ export class LargeMap<K extends string | number, V> {
     for (const bucket of this.#buckets) yield* bucket.keys();
   }
 
-  #bucketOf(key: K): Map<K, V> {
+  #bucketFor(key: K): Map<K, V> {
     const { length } = this.#buckets;
     if (length === 1) return this.#buckets[0]!;
-    const at = hashOf(key) & (this.#round * 2 - 1);
+    const at = hashMapKey(key) & (this.#round * 2 - 1);
     return this.#buckets[at < length ? at : at - this.#round]!;
   }
 
@@ -71,7 +71,7 @@ export class LargeMap<K extends string | number, V> {
     const from = this.#buckets.length - this.#round;
     const [stay, move] = [new Map<K, V>(), new Map<K, V>()];
     for (const [key, value] of this.#buckets[from]!) {
-      (hashOf(key) & this.#round ? move : stay).set(key, value);
+      (hashMapKey(key) & this.#round ? move : stay).set(key, value);
     }
     this.#buckets[from] = stay;
     this.#buckets.push(move);
@@ -80,7 +80,7 @@ export class LargeMap<K extends string | number, V> {
 }
 
 /** Hashes a string with FNV-1a, or combines both halves of a number, and then applies the MurmurHash3 finalizer. */
-function hashOf(key: string | number): number {
+function hashMapKey(key: string | number): number {
   let hash = 0x811c9dc5;
   if (typeof key === 'string') {
     for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193);

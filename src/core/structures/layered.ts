@@ -34,23 +34,23 @@ export function layered(dag: Dag): Layered {
   const members: number[][] = Array.from({ length: layers }, () => []);
   for (let i = 0; i < size; i++) members[depth[i]!]!.push(i);
   const row = new Int32Array(size);
-  const number = (layer: readonly number[]): void => layer.forEach((node, at) => (row[node] = at));
-  for (const layer of members) number(layer);
+  const assignRows = (layer: readonly number[]): void => layer.forEach((node, at) => (row[node] = at));
+  for (const layer of members) assignRows(layer);
 
   let best = row.slice();
-  let crossings = crossingsOf(dag, members, row);
+  let crossings = countCrossings(dag, members, row);
   for (let sweep = 0; sweep < SWEEPS && crossings > 0; sweep++) {
     const forward = sweep % 2 === 0;
     const order = forward ? members : members.toReversed();
     for (const layer of order.slice(1)) {
-      const pull = new Map(layer.map((node) => [node, barycentre(dag, node, forward, members, row)]));
-      layer.sort((a, b) => pull.get(a)! - pull.get(b)! || row[a]! - row[b]!);
-      number(layer);
+      const barycentres = new Map(layer.map((node) => [node, barycentre(dag, node, forward, members, row)]));
+      layer.sort((a, b) => barycentres.get(a)! - barycentres.get(b)! || row[a]! - row[b]!);
+      assignRows(layer);
     }
-    const now = crossingsOf(dag, members, row);
-    if (now >= crossings) continue;
+    const sweepCrossings = countCrossings(dag, members, row);
+    if (sweepCrossings >= crossings) continue;
     best = row.slice();
-    crossings = now;
+    crossings = sweepCrossings;
   }
   const sizes = Int32Array.from(members, (layer) => layer.length);
   return {
@@ -79,7 +79,7 @@ function barycentre(dag: Dag, node: number, forward: boolean, members: readonly 
 }
 
 /** Counts the edge crossings between adjacent layers, using a Fenwick tree over the rows of the later layer. */
-function crossingsOf(dag: Dag, members: readonly number[][], row: Int32Array): number {
+function countCrossings(dag: Dag, members: readonly number[][], row: Int32Array): number {
   let total = 0;
   for (let at = 0; at + 1 < members.length; at++) {
     const tree = new Int32Array(members[at + 1]!.length + 1);

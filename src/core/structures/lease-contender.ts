@@ -24,27 +24,27 @@ export interface SharedLease {
 export type LeaseStep = { readonly do: 'write'; readonly record: SharedLease } | { readonly do: 'wait'; readonly ms: number };
 
 export class LeaseContender {
-  readonly #me: string;
+  readonly #hostId: string;
   readonly #ttlMs: number;
   readonly #graceMs: number;
   #seen: SharedLease | null = null;
   #seenAt = 0;
   #heldUntil = 0; // on the local clock; meaningful only while #seen names this host
-  #asked: { readonly record: SharedLease; readonly at: number } | null = null;
+  #pendingWrite: { readonly record: SharedLease; readonly at: number } | null = null;
 
-  constructor(me: string, ttlMs: number, graceMs: number) {
+  constructor(hostId: string, ttlMs: number, graceMs: number) {
     assert(ttlMs >= 3 && graceMs >= 1, `a lease of ${ttlMs} ms with ${graceMs} ms grace cannot be renewed in time`);
-    this.#me = me;
+    this.#hostId = hostId;
     this.#ttlMs = ttlMs;
     this.#graceMs = graceMs;
   }
 
   /** Reports the result of a read. `record` is null if none exists yet. */
   see(record: SharedLease | null, now: number): void {
-    if (record === null || (this.#seen !== null && same(record, this.#seen))) return;
+    if (record === null || (this.#seen !== null && isSameRecord(record, this.#seen))) return;
     // Ignore a stale record, which a lagging replica of the store can return.
     if (this.#seen !== null && isBefore(record, this.#seen)) return;
-    if (record.holder !== this.#me || record.token !== this.#seen?.token) this.#heldUntil = 0;
+    if (record.holder !== this.#hostId || record.token !== this.#seen?.token) this.#heldUntil = 0;
     this.#seen = record;
     this.#seenAt = now;
   }
@@ -58,11 +58,11 @@ export class LeaseContender {
     if (this.token(now) !== null) {
       const renewAt = this.#heldUntil - this.#ttlMs + Math.floor(this.#ttlMs / 3);
       if (now < renewAt) return { do: 'wait', ms: renewAt - now };
-      return this.#ask({ holder: this.#me, token, beat: beat + 1, ttlMs: this.#ttlMs }, now);
+      return this.#requestWrite({ holder: this.#hostId, token, beat: beat + 1, ttlMs: this.#ttlMs }, now);
     }
-    const freeAt = holder === null || holder === this.#me ? now : this.#seenAt + ttlMs + this.#graceMs;
+    const freeAt = holder === null || holder === this.#hostId ? now : this.#seenAt + ttlMs + this.#graceMs;
     if (now < freeAt) return { do: 'wait', ms: freeAt - now };
-    return this.#ask({ holder: this.#me, token: token + 1, beat: 0, ttlMs: this.#ttlMs }, now);
+    return this.#requestWrite({ holder: this.#hostId, token: token + 1, beat: 0, ttlMs: this.#ttlMs }, now);
   }
 
   /**
@@ -80,9 +80,9 @@ export class LeaseContender {
 
   /** Reports that the write requested by `next` has succeeded. */
   wrote(record: SharedLease, now: number): void {
-    assert(this.#asked !== null && same(record, this.#asked.record), 'a write succeeded that was not asked for');
-    const { at } = this.#asked;
-    this.#asked = null;
+    assert(this.#pendingWrite !== null && isSameRecord(record, this.#pendingWrite.record), 'a write succeeded that was not asked for');
+    const { at } = this.#pendingWrite;
+    this.#pendingWrite = null;
     if (this.#seen !== null && isBefore(record, this.#seen)) return; // a newer record has already been seen
     this.#seen = record;
     this.#seenAt = now;
@@ -91,7 +91,7 @@ export class LeaseContender {
 
   /** Returns the fencing token while this host holds the lease according to its own clock, and otherwise null. */
   token(now: number): number | null {
-    return this.#seen !== null && this.#seen.holder === this.#me && now < this.#heldUntil ? this.#seen.token : null;
+    return this.#seen !== null && this.#seen.holder === this.#hostId && now < this.#heldUntil ? this.#seen.token : null;
   }
 
   #stop(now: number, next: string | null): SharedLease | null {
@@ -101,13 +101,13 @@ export class LeaseContender {
     return { holder: next, token, beat: this.#seen!.beat + 1, ttlMs: this.#ttlMs };
   }
 
-  #ask(record: SharedLease, now: number): LeaseStep {
-    this.#asked = { record, at: now };
+  #requestWrite(record: SharedLease, now: number): LeaseStep {
+    this.#pendingWrite = { record, at: now };
     return { do: 'write', record };
   }
 }
 
-function same(a: SharedLease, b: SharedLease): boolean {
+function isSameRecord(a: SharedLease, b: SharedLease): boolean {
   return a.token === b.token && a.beat === b.beat && a.holder === b.holder;
 }
 

@@ -37,37 +37,37 @@ export function leaseHolder(record: LeaseRecord, now: number): string | null {
 }
 
 /** Acquires the lease under a new token. The current holder may acquire it again, and also gets a new token. */
-export function acquireLease(record: LeaseRecord, who: string, now: number, ttlMs: number, graceMs = 0): LeaseChange {
+export function acquireLease(record: LeaseRecord, claimant: string, now: number, ttlMs: number, graceMs = 0): LeaseChange {
   const { holder, token, expiresAt } = record;
-  if (holder !== null && holder !== who && now < expiresAt + graceMs)
+  if (holder !== null && holder !== claimant && now < expiresAt + graceMs)
     return { ok: false, reason: 'held', holder, retryAfterMs: expiresAt + graceMs - now };
-  return { ok: true, record: held(who, token + 1, now, ttlMs) };
+  return { ok: true, record: heldRecord(claimant, token + 1, now, ttlMs) };
 }
 
 /**
  * Extends the lease, and never shortens it. An expired lease cannot be renewed even if it is still free, because decisions may
  * have relied on its expiry.
  */
-export function renewLease(record: LeaseRecord, who: string, token: number, now: number, ttlMs: number): LeaseChange {
-  const refused = refusal(record, who, token, now);
+export function renewLease(record: LeaseRecord, claimant: string, token: number, now: number, ttlMs: number): LeaseChange {
+  const refused = checkHolder(record, claimant, token, now);
   if (refused !== null) return refused;
-  return { ok: true, record: { ...record, expiresAt: Math.max(record.expiresAt, held(who, token, now, ttlMs).expiresAt) } };
+  return { ok: true, record: { ...record, expiresAt: Math.max(record.expiresAt, heldRecord(claimant, token, now, ttlMs).expiresAt) } };
 }
 
 /** Transfers the lease to `to` immediately. No grace period is needed, because the holder confirms that it has stopped. */
 export function handOverLease(
   record: LeaseRecord,
-  who: string,
+  claimant: string,
   token: number,
   to: string,
   now: number,
   ttlMs: number,
 ): LeaseChange {
-  return refusal(record, who, token, now) ?? { ok: true, record: held(to, token + 1, now, ttlMs) };
+  return checkHolder(record, claimant, token, now) ?? { ok: true, record: heldRecord(to, token + 1, now, ttlMs) };
 }
 
-export function releaseLease(record: LeaseRecord, who: string, token: number, now: number): LeaseChange {
-  return refusal(record, who, token, now) ?? { ok: true, record: { holder: null, token, expiresAt: now } };
+export function releaseLease(record: LeaseRecord, claimant: string, token: number, now: number): LeaseChange {
+  return checkHolder(record, claimant, token, now) ?? { ok: true, record: { holder: null, token, expiresAt: now } };
 }
 
 /** The fencing check of a protected resource: rejects any token below the highest that it has seen. */
@@ -85,13 +85,13 @@ export class Fence {
   }
 }
 
-function refusal(record: LeaseRecord, who: string, token: number, now: number): LeaseChange | null {
+function checkHolder(record: LeaseRecord, claimant: string, token: number, now: number): LeaseChange | null {
   const agoMs = Math.max(0, now - record.expiresAt);
-  if (record.holder !== who || record.token !== token) return { ok: false, reason: 'not-holder', token: record.token, agoMs };
+  if (record.holder !== claimant || record.token !== token) return { ok: false, reason: 'not-holder', token: record.token, agoMs };
   return now < record.expiresAt ? null : { ok: false, reason: 'expired', token, agoMs };
 }
 
-function held(holder: string, token: number, now: number, ttlMs: number): LeaseRecord {
+function heldRecord(holder: string, token: number, now: number, ttlMs: number): LeaseRecord {
   assert(ttlMs > 0, `a lease must last longer than 0 ms, got ${ttlMs}`);
   assert(token <= Number.MAX_SAFE_INTEGER, 'the tokens of a lease are used up');
   return { holder, token, expiresAt: now + ttlMs };

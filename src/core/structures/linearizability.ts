@@ -103,7 +103,7 @@ export function checkLinearizability<State, Input, Output>(
       const found = search.run(Math.min(budget, stepsMax - steps));
       steps += search.steps - before;
       if (found === 'unknown') continue;
-      if (found === 'violation') return { verdict: 'violation', steps, violation: shortest(model, name, search, stepsMax) };
+      if (found === 'violation') return { verdict: 'violation', steps, violation: shortestViolation(model, name, search, stepsMax) };
       orders.set(name, search.order());
       parts.delete(name);
       searches.delete(name); // frees its memo
@@ -117,7 +117,7 @@ export function checkLinearizability<State, Input, Output>(
  * Shrinks a violation to the shortest non-linearizable prefix. It checks ever longer prefixes, starting at the return before the
  * one that blocked the full search.
  */
-function shortest<State, Input, Output>(
+function shortestViolation<State, Input, Output>(
   model: SequentialModel<State, Input, Output>,
   part: string,
   search: Search<State, Input, Output>,
@@ -125,13 +125,13 @@ function shortest<State, Input, Output>(
 ): Violation<Input, Output> {
   let explained = new Search<State, Input, Output>(model, []);
   let last = search; // the full history is reported if shrinking exceeds the step limit
-  let left = stepsMax;
+  let stepsLeft = stepsMax;
   for (const end of search.returnsFrom(search.blockedAt)) {
-    const cut = new Search(model, search.before(end));
-    const found = cut.run(left);
-    left -= cut.steps;
-    if (found === 'ok') explained = cut;
-    if (found === 'violation') last = cut;
+    const prefixSearch = new Search(model, search.before(end));
+    const found = prefixSearch.run(stepsLeft);
+    stepsLeft -= prefixSearch.steps;
+    if (found === 'ok') explained = prefixSearch;
+    if (found === 'violation') last = prefixSearch;
     if (found !== 'ok') break;
   }
   const prefix = last.operations; // `explained` covers a prefix of these, so operation indexes agree
@@ -156,16 +156,16 @@ class Search<State, Input, Output> {
 
   readonly #model: SequentialModel<State, Input, Output>;
   readonly #operationAt: Int32Array; // entry index -> operation; entry 0 is the list head
-  readonly #callOf: Int32Array; // operation -> its call entry
-  readonly #returnOf: Int32Array; // operation -> its return entry, or NONE if it never returned
+  readonly #callEntry: Int32Array; // operation -> its call entry
+  readonly #returnEntry: Int32Array; // operation -> its return entry, or NONE if it never returned
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #isRead: readonly boolean[];
   readonly #low: Int32Array; // Zobrist-style hash: a set's hash is the sum of its operations' random low and high words
   readonly #high: Int32Array;
   readonly #states: State[] = [];
-  readonly #idOf = new Map<string | number, number>();
-  readonly #stepped = new WordTable(true);
+  readonly #stateIds = new Map<string | number, number>();
+  readonly #stepCache = new WordTable(true);
   readonly #seen = new WordTable(false);
   readonly #taken: number[] = [];
   readonly #stateBefore: number[] = [];
@@ -190,11 +190,11 @@ class Search<State, Input, Output> {
     this.#operationAt = new Int32Array(times.length + 1).fill(NONE);
     this.#next = new Int32Array(times.length + 1);
     this.#previous = new Int32Array(times.length + 1);
-    this.#callOf = new Int32Array(size);
-    this.#returnOf = new Int32Array(size).fill(NONE);
+    this.#callEntry = new Int32Array(size);
+    this.#returnEntry = new Int32Array(size).fill(NONE);
     times.forEach(({ operation, isReturn }, i) => {
       this.#operationAt[i + 1] = operation;
-      (isReturn ? this.#returnOf : this.#callOf)[operation] = i + 1;
+      (isReturn ? this.#returnEntry : this.#callEntry)[operation] = i + 1;
       if (isReturn) this.#remaining += 1;
     });
     for (let i = 0; i <= times.length; i++) {
@@ -219,20 +219,20 @@ class Search<State, Input, Output> {
         if (this.#remaining === 0) return 'ok';
         const isNew = this.#seen.add(this.#lowSum, this.#highSum, this.#state);
         if (isNew) this.#cursor = this.#next[0]!;
-        else if (!this.#back()) return 'violation';
+        else if (!this.#backtrack()) return 'violation';
       }
       const entry = this.#cursor;
       const operation = this.#operationAt[entry]!;
-      if (entry === this.#callOf[operation]) {
+      if (entry === this.#callEntry[operation]) {
         const state = this.#step(operation);
         // Skip a pending operation that would not change the state, since it need not happen at all. Reads that fit were taken
         // above.
-        const idle = state === this.#state && this.#returnOf[operation] === NONE;
+        const idle = state === this.#state && this.#returnEntry[operation] === NONE;
         if (state === NONE || idle) this.#cursor = this.#next[entry]!;
         else this.#take(operation, state, false);
       } else {
         this.blockedAt = Math.max(this.blockedAt, entry);
-        if (!this.#back()) return 'violation';
+        if (!this.#backtrack()) return 'violation';
       }
     }
     return 'unknown';
@@ -256,21 +256,21 @@ class Search<State, Input, Output> {
 
   /** The return entries from `entry` onwards, preceded by the last return before it. */
   returnsFrom(entry: number): readonly number[] {
-    const returns = this.#returnOf.filter((each) => each !== NONE).toSorted();
+    const returns = this.#returnEntry.filter((each) => each !== NONE).toSorted();
     return [...returns.subarray(Math.max(0, returns.indexOf(entry) - 1))];
   }
 
   /** The history up to entry `end`. Operations that return later become pending. */
   before(end: number): readonly Operation<Input, Output>[] {
-    const called = this.operations.filter((_, i) => this.#callOf[i]! < end);
-    return called.map((operation, i) => (this.#returnOf[i]! > end ? { ...operation, returned: null } : operation));
+    const called = this.operations.filter((_, i) => this.#callEntry[i]! < end);
+    return called.map((operation, i) => (this.#returnEntry[i]! > end ? { ...operation, returned: null } : operation));
   }
 
   #takeReads(): void {
     let entry = this.#next[0]!;
     while (entry !== NONE) {
       const operation = this.#operationAt[entry]!;
-      if (entry !== this.#callOf[operation]) return;
+      if (entry !== this.#callEntry[operation]) return;
       entry = this.#next[entry]!;
       if (this.#isRead[operation] !== true || this.#step(operation) === NONE) continue;
       this.#take(operation, this.#state, true);
@@ -285,41 +285,41 @@ class Search<State, Input, Output> {
     this.#state = state;
     this.#lowSum = (this.#lowSum + this.#low[operation]!) | 0;
     this.#highSum = (this.#highSum + this.#high[operation]!) | 0;
-    this.#lift(this.#callOf[operation]!);
-    if (this.#returnOf[operation] !== NONE) {
-      this.#lift(this.#returnOf[operation]!);
+    this.#unlink(this.#callEntry[operation]!);
+    if (this.#returnEntry[operation] !== NONE) {
+      this.#unlink(this.#returnEntry[operation]!);
       this.#remaining -= 1;
     }
     this.#cursor = NONE;
   }
 
   /** Backtracks to the latest choice point and moves on to its next alternative. Returns false if none is left. */
-  #back(): boolean {
+  #backtrack(): boolean {
     while (this.#taken.length > 0) {
       const operation = this.#taken.pop()!;
       this.#state = this.#stateBefore.pop()!;
       this.#lowSum = (this.#lowSum - this.#low[operation]!) | 0;
       this.#highSum = (this.#highSum - this.#high[operation]!) | 0;
-      if (this.#returnOf[operation] !== NONE) {
-        this.#unlift(this.#returnOf[operation]!);
+      if (this.#returnEntry[operation] !== NONE) {
+        this.#relink(this.#returnEntry[operation]!);
         this.#remaining += 1;
       }
-      this.#unlift(this.#callOf[operation]!);
+      this.#relink(this.#callEntry[operation]!);
       if (this.#forced.pop()!) continue;
-      this.#cursor = this.#next[this.#callOf[operation]!]!;
+      this.#cursor = this.#next[this.#callEntry[operation]!]!;
       return true;
     }
     return false;
   }
 
-  #lift(entry: number): void {
+  #unlink(entry: number): void {
     const next = this.#next[entry]!;
     const previous = this.#previous[entry]!;
     this.#next[previous] = next;
     if (next !== NONE) this.#previous[next] = previous;
   }
 
-  #unlift(entry: number): void {
+  #relink(entry: number): void {
     const next = this.#next[entry]!;
     this.#next[this.#previous[entry]!] = entry;
     if (next !== NONE) this.#previous[next] = entry;
@@ -327,20 +327,20 @@ class Search<State, Input, Output> {
 
   #step(operation: number): number {
     this.steps += 1;
-    const known = this.#stepped.get(this.#state, operation);
+    const known = this.#stepCache.get(this.#state, operation);
     if (known !== undefined) return known;
     const { input, returned } = this.operations[operation]!;
     const state = this.#model.step(this.#states[this.#state]!, input, returned === null ? null : returned.output);
     const id = state === undefined ? NONE : this.#intern(state);
-    this.#stepped.set(this.#state, operation, id);
+    this.#stepCache.set(this.#state, operation, id);
     return id;
   }
 
   #intern(state: State): number {
     const identity = this.#model.identity(state);
-    const known = this.#idOf.get(identity);
+    const known = this.#stateIds.get(identity);
     if (known !== undefined) return known;
-    this.#idOf.set(identity, this.#states.length);
+    this.#stateIds.set(identity, this.#states.length);
     return this.#states.push(state) - 1;
   }
 }

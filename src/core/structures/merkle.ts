@@ -83,7 +83,7 @@ export class MerkleRange {
     const peaks: Uint8Array[] = [];
     let row = leaves; // the current level's new nodes, with the indexes from `first` to `end`
     let [first, end] = [before, after];
-    for (let level = 1, leavesOfOne = 2; first < end; level++, leavesOfOne *= 2) {
+    for (let level = 1, leavesPerNode = 2; first < end; level++, leavesPerNode *= 2) {
       if (first % 2 === 1) {
         row = concat(this.#peaks.pop()!, row);
         first -= 1;
@@ -100,7 +100,7 @@ export class MerkleRange {
       row = hashEach(pairs, 1 + 2 * width);
       [first, end] = [first / 2, end / 2];
       for (let node = first; node < end; node++) {
-        const last = (node + 1) * leavesOfOne - 1; // the leaf that completes it
+        const last = (node + 1) * leavesPerNode - 1; // the leaf that completes it
         const at = merkleNodesIn(last) - merkleNodesIn(before) + level - 1;
         completed.set(row.subarray((node - first) * width, (node - first + 1) * width), at * width);
       }
@@ -111,7 +111,7 @@ export class MerkleRange {
   }
 
   root(): Uint8Array {
-    return this.#size === 0 ? emptyMerkleRoot(this.#hash) : fold(this.#peaks, this.#hash);
+    return this.#size === 0 ? emptyMerkleRoot(this.#hash) : foldPeaks(this.#peaks, this.#hash);
   }
 }
 
@@ -128,12 +128,12 @@ export function merkleNodesIn(size: number): number {
 
 /** The peaks of the log when it had `size` leaves. */
 export function merklePeaks(size: number, read: ReadMerkleNode): readonly Uint8Array[] {
-  return peaksOf(0, size, read);
+  return readPeaks(0, size, read);
 }
 
 /** The root of the log when it had `size` leaves, in O(log n) reads. */
 export function merkleRoot(size: number, read: ReadMerkleNode, hash: MerkleHash): Uint8Array {
-  return size === 0 ? emptyMerkleRoot(hash) : fold(peaksOf(0, size, read), hash);
+  return size === 0 ? emptyMerkleRoot(hash) : foldPeaks(readPeaks(0, size, read), hash);
 }
 
 /** The inclusion proof for a leaf in the first `size` leaves, starting with its sibling. Takes at most 2 log2(n) reads. */
@@ -143,12 +143,12 @@ export function inclusionPath(index: number, size: number, read: ReadMerkleNode,
   let from = 0;
   let to = size;
   while (to - from > 1) {
-    const middle = from + splitOf(to - from);
+    const middle = from + splitPoint(to - from);
     if (index < middle) {
-      path.push(fold(peaksOf(middle, to, read), hash));
+      path.push(foldPeaks(readPeaks(middle, to, read), hash));
       to = middle;
     } else {
-      path.push(fold(peaksOf(from, middle, read), hash));
+      path.push(foldPeaks(readPeaks(from, middle, read), hash));
       from = middle;
     }
   }
@@ -168,17 +168,17 @@ export function consistencyPath(before: number, size: number, read: ReadMerkleNo
   let from = 0;
   let to = size;
   while (to !== before) {
-    const middle = from + splitOf(to - from);
+    const middle = from + splitPoint(to - from);
     if (before <= middle) {
-      path.push(fold(peaksOf(middle, to, read), hash));
+      path.push(foldPeaks(readPeaks(middle, to, read), hash));
       to = middle;
     } else {
-      path.push(fold(peaksOf(from, middle, read), hash));
+      path.push(foldPeaks(readPeaks(from, middle, read), hash));
       from = middle;
     }
   }
   // Otherwise this node is the earlier root, which the verifier already has.
-  if (from > 0) path.push(fold(peaksOf(from, to, read), hash));
+  if (from > 0) path.push(foldPeaks(readPeaks(from, to, read), hash));
   return path.toReversed();
 }
 
@@ -194,22 +194,22 @@ export interface Inclusion {
 
 /** Verifies that the leaf is at `index` in the log with this root (RFC 9162, section 2.1.3.2). Never throws. */
 export function checkInclusion({ index, size, leaf, root, path }: Inclusion, hash: MerkleHash): MerkleCheck {
-  if (!isCount(size) || !isCount(index) || index >= size) return no(`there is no leaf ${index} in a log of ${size} entries`);
-  if (leaf.length === 0 || leaf.length !== root.length) return no('the leaf and root hashes differ in length');
+  if (!isCount(size) || !isCount(index) || index >= size) return invalid(`there is no leaf ${index} in a log of ${size} entries`);
+  if (leaf.length === 0 || leaf.length !== root.length) return invalid('the leaf and root hashes differ in length');
   let at = index;
   let last = size - 1;
   let node = leaf;
   for (const step of path) {
-    if (last === 0) return no('the proof is too long for the size of the log');
-    if (step.length !== root.length) return no('a proof element is not a hash');
+    if (last === 0) return invalid('the proof is too long for the size of the log');
+    if (step.length !== root.length) return invalid('a proof element is not a hash');
     if (at % 2 === 1 || at === last) {
       node = merkleNode(step, node, hash);
       while (at % 2 === 0 && at !== 0) [at, last] = [at / 2, half(last)];
     } else node = merkleNode(node, step, hash);
     [at, last] = [half(at), half(last)];
   }
-  if (last !== 0) return no('the proof is too short for the size of the log');
-  return equalBytes(node, root) ? YES : no('the proof leads to a different root');
+  if (last !== 0) return invalid('the proof is too short for the size of the log');
+  return equalBytes(node, root) ? VALID : invalid('the proof leads to a different root');
 }
 
 export interface Consistency {
@@ -225,23 +225,23 @@ export interface Consistency {
  * because every log extends it. Never throws.
  */
 export function checkConsistency({ before, rootBefore, size, root, path }: Consistency, hash: MerkleHash): MerkleCheck {
-  if (!isCount(size) || !isCount(before) || before > size) return no(`a log of ${size} entries cannot extend one of ${before}`);
-  if (before === 0) return no('a proof from an empty log proves nothing');
-  if (rootBefore.length === 0 || rootBefore.length !== root.length) return no('the root hashes are empty or differ in length');
-  if (path.some((step) => step.length !== root.length)) return no('a proof element is not a hash');
+  if (!isCount(size) || !isCount(before) || before > size) return invalid(`a log of ${size} entries cannot extend one of ${before}`);
+  if (before === 0) return invalid('a proof from an empty log proves nothing');
+  if (rootBefore.length === 0 || rootBefore.length !== root.length) return invalid('the root hashes are empty or differ in length');
+  if (path.some((step) => step.length !== root.length)) return invalid('a proof element is not a hash');
   if (before === size) {
-    if (path.length > 0) return no('the proof must be empty for two logs of the same size');
-    return equalBytes(rootBefore, root) ? YES : no('two logs of the same size have different roots');
+    if (path.length > 0) return invalid('the proof must be empty for two logs of the same size');
+    return equalBytes(rootBefore, root) ? VALID : invalid('two logs of the same size have different roots');
   }
   let at = before - 1;
   let last = size - 1;
   while (at % 2 === 1) [at, last] = [half(at), half(last)];
   const start = at === 0 ? rootBefore : path[0]; // if its size is a power of two, the earlier root is a node of the later log
-  if (start === undefined) return no('the proof is empty');
+  if (start === undefined) return invalid('the proof is empty');
   let nodeBefore = start;
   let node = start;
   for (const step of at === 0 ? path : path.slice(1)) {
-    if (last === 0) return no('the proof is too long for the size of the log');
+    if (last === 0) return invalid('the proof is too long for the size of the log');
     if (at % 2 === 1 || at === last) {
       nodeBefore = merkleNode(step, nodeBefore, hash);
       node = merkleNode(step, node, hash);
@@ -249,14 +249,14 @@ export function checkConsistency({ before, rootBefore, size, root, path }: Consi
     } else node = merkleNode(node, step, hash);
     [at, last] = [half(at), half(last)];
   }
-  if (last !== 0) return no('the proof is too short for the size of the log');
-  if (!equalBytes(nodeBefore, rootBefore)) return no('the proof leads to a different earlier root');
-  return equalBytes(node, root) ? YES : no('the proof leads to a different root');
+  if (last !== 0) return invalid('the proof is too short for the size of the log');
+  if (!equalBytes(nodeBefore, rootBefore)) return invalid('the proof leads to a different earlier root');
+  return equalBytes(node, root) ? VALID : invalid('the proof leads to a different root');
 }
 
-const YES: MerkleCheck = { ok: true };
+const VALID: MerkleCheck = { ok: true };
 
-function no(reason: string): MerkleCheck {
+function invalid(reason: string): MerkleCheck {
   return { ok: false, reason };
 }
 
@@ -269,7 +269,7 @@ function isCount(n: number): boolean {
 }
 
 /** The largest power of two below `n`, for n > 1. */
-function splitOf(n: number): number {
+function splitPoint(n: number): number {
   let power = 1;
   while (power * 2 < n) power *= 2;
   return power;
@@ -279,7 +279,7 @@ function splitOf(n: number): number {
  * Reads the maximal complete subtrees that cover the leaves `from` to `to` (exclusive), left to right. `from` must be a multiple
  * of a power of two that is at least `to - from`.
  */
-function peaksOf(from: number, to: number, read: ReadMerkleNode): readonly Uint8Array[] {
+function readPeaks(from: number, to: number, read: ReadMerkleNode): readonly Uint8Array[] {
   // The binary decomposition of the length, such as 13 = 8 + 4 + 1.
   const widths: { readonly level: number; readonly leaves: number }[] = [];
   for (let level = 0, leaves = 1, rest = to - from; rest > 0; level++, leaves *= 2, rest = half(rest)) {
@@ -301,6 +301,6 @@ function peakCount(size: number): number {
   return count;
 }
 
-function fold(peaks: readonly Uint8Array[], hash: MerkleHash): Uint8Array {
+function foldPeaks(peaks: readonly Uint8Array[], hash: MerkleHash): Uint8Array {
   return peaks.reduceRight((right, left) => merkleNode(left, right, hash));
 }

@@ -28,7 +28,7 @@ export class QuantileSketch {
     );
     this.#bits = bits;
     this.#valueMax = valueBits === 53 ? Number.MAX_SAFE_INTEGER : powerOfTwo(valueBits) - 1;
-    this.#counts = new Float64Array(this.#bucketOf(this.#valueMax) + 1);
+    this.#counts = new Float64Array(this.#bucketIndex(this.#valueMax) + 1);
   }
 
   get count(): number {
@@ -44,7 +44,7 @@ export class QuantileSketch {
     if (!Number.isSafeInteger(value) || value < 0) assert(false, `${value} is no whole number from 0`);
     if (value > this.#valueMax) this.#clamped += count;
     const kept = Math.min(value, this.#valueMax);
-    this.#counts[this.#bucketOf(kept)]! += count;
+    this.#counts[this.#bucketIndex(kept)]! += count;
     this.#count += count;
     if (kept < this.#min) this.#min = kept;
     if (kept > this.#max) this.#max = kept;
@@ -67,9 +67,9 @@ export class QuantileSketch {
     assert(perMillion >= 0 && perMillion <= 1_000_000, `${perMillion} of a million`);
     if (this.#count === 0) return null;
     const rank = Math.max(1, Math.ceil((perMillion * this.#count) / 1_000_000));
-    let bucket = this.#bucketOf(this.#min);
-    for (let passed = this.#counts[bucket]!; passed < rank; passed += this.#counts[bucket]!) bucket += 1;
-    return Math.min(this.#max, Math.max(this.#min, this.#middleOf(bucket)));
+    let bucket = this.#bucketIndex(this.#min);
+    for (let cumulative = this.#counts[bucket]!; cumulative < rank; cumulative += this.#counts[bucket]!) bucket += 1;
+    return Math.min(this.#max, Math.max(this.#min, this.#bucketMidpoint(bucket)));
   }
 
   /** Yields the non-empty buckets with their counts, as a compact form for sending the sketch. */
@@ -79,20 +79,20 @@ export class QuantileSketch {
   }
 
   /** Adds one pair from the `entries` of a sketch with the same parameters. */
-  take(bucket: number, count: number): void {
+  addBucket(bucket: number, count: number): void {
     assert(bucket >= 0 && bucket < this.#counts.length, `bucket ${bucket} of ${this.#counts.length}`);
-    this.add(this.#middleOf(bucket), count);
+    this.add(this.#bucketMidpoint(bucket), count);
   }
 
   // Row 0 has one bucket for each value below 2^bits. Row r has 2^bits buckets of width 2^(r-1), starting at 2^(bits+r-1).
-  #bucketOf(value: number): number {
+  #bucketIndex(value: number): number {
     const row = Math.max(0, bitLength(value) - this.#bits);
     if (row === 0) return value;
     const first = powerOfTwo(this.#bits);
     return row * first + (Math.floor(value / powerOfTwo(row - 1)) - first);
   }
 
-  #middleOf(bucket: number): number {
+  #bucketMidpoint(bucket: number): number {
     const first = powerOfTwo(this.#bits);
     const row = Math.floor(bucket / first);
     if (row === 0) return bucket;

@@ -76,7 +76,7 @@ describe('retries', () => {
     const budget = new RetryBudget(100, 10);
     let retries = 0;
     for (let call = 0; call < 10_000; call++) {
-      budget.called();
+      budget.recordCall();
       for (let attempt = 1; attempt < 5 && budget.take(); attempt++) retries += 1;
     }
     expect(retries).toBeGreaterThanOrEqual(1_000);

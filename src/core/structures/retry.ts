@@ -60,8 +60,8 @@ export function backoffMs(failures: number, baseMs: number, capMs: number): numb
  */
 export class RetryBudget {
   readonly #permille: number;
-  readonly #most: number;
-  #left: number;
+  readonly #creditMax: number;
+  #credit: number;
 
   /**
    * Allows `permille` retries per thousand calls in the long run. At most `burst` retries can be saved up, and the budget starts
@@ -70,19 +70,19 @@ export class RetryBudget {
   constructor(permille: number, burst: number) {
     assert(permille >= 0 && burst >= 1, `a budget of ${permille} in a thousand, ${burst} at once`);
     this.#permille = permille;
-    this.#most = burst * 1000;
-    this.#left = this.#most;
+    this.#creditMax = burst * 1000;
+    this.#credit = this.#creditMax;
   }
 
   /** Records a first attempt, which earns credit. */
-  called(): void {
-    this.#left = Math.min(this.#most, this.#left + this.#permille);
+  recordCall(): void {
+    this.#credit = Math.min(this.#creditMax, this.#credit + this.#permille);
   }
 
   /** Spends the credit for one retry. Returns false if there is not enough. Credit is counted in thousandths of a retry. */
   take(): boolean {
-    if (this.#left < 1000) return false;
-    this.#left -= 1000;
+    if (this.#credit < 1000) return false;
+    this.#credit -= 1000;
     return true;
   }
 }

@@ -33,13 +33,13 @@ export type RibltDecoded =
 export class RibltSketch {
   readonly cells: number;
   /** Four words per cell: digest low, digest high, checksum and count. */
-  readonly #of: Int32Array;
+  readonly #words: Int32Array;
   #size = 0;
 
   constructor(cells: number) {
     assert(cells >= 1 && cells <= RIBLT_CELLS_MAX, `a sketch has 1..${RIBLT_CELLS_MAX} cells, not ${cells}`);
     this.cells = cells;
-    this.#of = new Int32Array(cells * 4);
+    this.#words = new Int32Array(cells * 4);
   }
 
   get size(): number {
@@ -49,13 +49,13 @@ export class RibltSketch {
   /** Adds an item that is not in the set yet. O(log cells). */
   add(low: number, high: number): void {
     this.#size += 1;
-    change(this.#of, this.cells, low, high, 1);
+    updateCells(this.#words, this.cells, low, high, 1);
   }
 
   /** Removes an item that is in the set. */
   remove(low: number, high: number): void {
     this.#size -= 1;
-    change(this.#of, this.cells, low, high, -1);
+    updateCells(this.#words, this.cells, low, high, -1);
   }
 
   /** Serializes the cells from `from` to `to` (exclusive). A non-zero `from` extends a prefix that was sent earlier. */
@@ -64,10 +64,10 @@ export class RibltSketch {
     const out = new Uint8Array((to - from) * RIBLT_CELL_BYTES);
     const view = new DataView(out.buffer);
     for (let cell = from, at = 0; cell < to; cell++, at += RIBLT_CELL_BYTES) {
-      view.setInt32(at, this.#of[cell * 4]!);
-      view.setInt32(at + 4, this.#of[cell * 4 + 1]!);
-      view.setInt32(at + 8, this.#of[cell * 4 + 2]!);
-      out[at + 12] = this.#of[cell * 4 + 3]!; // modulo 256, which is enough to detect a difference of +1 or -1
+      view.setInt32(at, this.#words[cell * 4]!);
+      view.setInt32(at + 4, this.#words[cell * 4 + 1]!);
+      view.setInt32(at + 8, this.#words[cell * 4 + 2]!);
+      out[at + 12] = this.#words[cell * 4 + 3]!; // modulo 256, which is enough to detect a difference of +1 or -1
     }
     return out;
   }
@@ -78,62 +78,62 @@ export class RibltSketch {
     if (!Number.isInteger(cells) || cells === 0) return { ok: false, reason: 'not-cells' };
     if (cells > this.cells) return { ok: false, reason: 'too-many-cells' };
     const view = new DataView(theirs.buffer, theirs.byteOffset, theirs.length);
-    const left = this.#of.slice(0, cells * 4);
+    const difference = this.#words.slice(0, cells * 4);
     for (let cell = 0, at = 0; cell < cells; cell++, at += RIBLT_CELL_BYTES) {
-      left[cell * 4]! ^= view.getInt32(at);
-      left[cell * 4 + 1]! ^= view.getInt32(at + 4);
-      left[cell * 4 + 2]! ^= view.getInt32(at + 8);
-      left[cell * 4 + 3]! -= theirs[at + 12]!;
+      difference[cell * 4]! ^= view.getInt32(at);
+      difference[cell * 4 + 1]! ^= view.getInt32(at + 4);
+      difference[cell * 4 + 2]! ^= view.getInt32(at + 8);
+      difference[cell * 4 + 3]! -= theirs[at + 12]!;
     }
     const sides = { mine: { low: [] as number[], high: [] as number[] }, theirs: { low: [] as number[], high: [] as number[] } };
-    const look: number[] = [];
-    for (let cell = cells - 1; cell >= 0; cell--) look.push(cell);
+    const worklist: number[] = [];
+    for (let cell = cells - 1; cell >= 0; cell--) worklist.push(cell);
     let found = 0;
-    while (look.length > 0) {
-      const cell = look.pop()! * 4;
-      const low = left[cell]!;
-      const high = left[cell + 1]!;
-      const count = left[cell + 3]! & 255;
-      if ((count !== 1 && count !== 255) || left[cell + 2] !== checkOf(low, high)) continue;
+    while (worklist.length > 0) {
+      const cell = worklist.pop()! * 4;
+      const low = difference[cell]!;
+      const high = difference[cell + 1]!;
+      const count = difference[cell + 3]! & 255;
+      if ((count !== 1 && count !== 255) || difference[cell + 2] !== itemChecksum(low, high)) continue;
       if (++found > cells) return { ok: false, reason: 'more' }; // valid cells cannot yield this many items
       const side = count === 1 ? sides.mine : sides.theirs;
       side.low.push(low);
       side.high.push(high);
-      change(left, cells, low, high, count === 1 ? -1 : 1, look);
+      updateCells(difference, cells, low, high, count === 1 ? -1 : 1, worklist);
     }
-    for (let at = 0; at < left.length; at += 4) {
-      if ((left[at]! | left[at + 1]! | left[at + 2]! | (left[at + 3]! & 255)) !== 0) return { ok: false, reason: 'more' };
+    for (let at = 0; at < difference.length; at += 4) {
+      if ((difference[at]! | difference[at + 1]! | difference[at + 2]! | (difference[at + 3]! & 255)) !== 0) return { ok: false, reason: 'more' };
     }
     return { ok: true, ...sides };
   }
 }
 
 /** Adds an item to its cells (`by` = 1) or removes it (`by` = -1), and appends the indexes of those cells to `touched`. */
-function change(of: Int32Array, cells: number, low: number, high: number, by: number, touched?: number[]): void {
-  const check = checkOf(low, high);
-  let state = mixed(low ^ 0x3c6ef372, high);
+function updateCells(words: Int32Array, cells: number, low: number, high: number, by: number, touched?: number[]): void {
+  const check = itemChecksum(low, high);
+  let state = mixWords(low ^ 0x3c6ef372, high);
   let cell = 0;
   while (true) {
     const at = cell * 4;
-    of[at]! ^= low;
-    of[at + 1]! ^= high;
-    of[at + 2]! ^= check;
-    of[at + 3]! += by;
+    words[at]! ^= low;
+    words[at + 1]! ^= high;
+    words[at + 2]! ^= check;
+    words[at + 3]! += by;
     touched?.push(cell);
     state = (state + 0x6d2b79f5) | 0;
     // Draw the gap to the next cell so that cell i contains the item with probability 1 / (1 + i/2).
-    const next = cell + Math.ceil((cell + 1.5) * (65_536 / Math.sqrt((mixed(state, 0x1b873593) >>> 0) + 1) - 1));
+    const next = cell + Math.ceil((cell + 1.5) * (65_536 / Math.sqrt((mixWords(state, 0x1b873593) >>> 0) + 1) - 1));
     if (next >= cells) return;
     cell = next | 0; // keeps it a small integer; otherwise V8 repeatedly deoptimizes the loop
   }
 }
 
-function checkOf(low: number, high: number): number {
-  return mixed(high ^ 0x510e527f, low);
+function itemChecksum(low: number, high: number): number {
+  return mixWords(high ^ 0x510e527f, low);
 }
 
 /** The finalizer of MurmurHash3 over two words. */
-function mixed(a: number, b: number): number {
+function mixWords(a: number, b: number): number {
   let h = Math.imul(a ^ (a >>> 16), 0x85ebca6b) ^ b;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);

@@ -48,8 +48,8 @@ export class SlidingCounts {
     if (this.#newest === -1 || bucket - this.#newest >= this.#buckets) {
       this.clear();
     } else {
-      for (let gone = this.#newest + 1; gone <= bucket; gone++) {
-        const at = (gone % this.#buckets) * this.#lanes;
+      for (let next = this.#newest + 1; next <= bucket; next++) {
+        const at = (next % this.#buckets) * this.#lanes;
         for (let lane = 0; lane < this.#lanes; lane++) {
           this.#sums[lane]! -= this.#counts[at + lane]!;
           this.#counts[at + lane] = 0;

@@ -95,9 +95,9 @@ export class TimingWheel {
   /** The first tick of the next occupied slot, or NONE. Lower wheels are due before higher ones. */
   #earliest(): number {
     for (let level = 0; level < LEVELS; level++) {
-      const slot = this.#firstOccupied(level, digit(this.#current, level));
+      const slot = this.#firstOccupied(level, slotIndex(this.#current, level));
       if (slot === NONE) continue;
-      const width = unit(level);
+      const width = ticksPerSlot(level);
       return Math.max(this.#current, Math.floor(this.#current / (width * SLOTS)) * width * SLOTS + slot * width);
     }
     return NONE;
@@ -119,7 +119,7 @@ export class TimingWheel {
   #moveTo(tick: number): void {
     this.#current = tick;
     for (let level = LEVELS - 1; level > 0; level--) {
-      const list = level * SLOTS + digit(tick, level);
+      const list = level * SLOTS + slotIndex(tick, level);
       for (let timer = this.#first[list]!; timer !== NONE; timer = this.#first[list]!) {
         this.#unlink(timer);
         this.#append(timer, this.#listFor(this.#at[timer]!));
@@ -131,7 +131,7 @@ export class TimingWheel {
     const isFar = Math.floor(tick / TWO_32) !== Math.floor(this.#current / TWO_32);
     const differing = (tick ^ this.#current) >>> 0;
     const level = isFar ? LEVELS - 1 : differing === 0 ? 0 : (31 - Math.clz32(differing)) >> 3;
-    return level * SLOTS + digit(tick, level);
+    return level * SLOTS + slotIndex(tick, level);
   }
 
   #append(timer: number, list: number): void {
@@ -163,10 +163,10 @@ export class TimingWheel {
   }
 }
 
-function unit(level: number): number {
+function ticksPerSlot(level: number): number {
   return level < 4 ? (1 << (8 * level)) >>> 0 : TWO_32;
 }
 
-function digit(tick: number, level: number): number {
+function slotIndex(tick: number, level: number): number {
   return level < 4 ? (tick >>> (8 * level)) & 255 : Math.floor(tick / TWO_32) & 255;
 }

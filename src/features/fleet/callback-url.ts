@@ -5,9 +5,9 @@ import type { AgentContext } from '../flow/index.ts';
 
 export function callbackMethod(fleet: string, { callback }: AgentContext): AgentContext['callback'] {
   return async (options) => {
-    const made = await callback(options);
+    const created = await callback(options);
     // `url` is a getter, so an application that serves the token on its own route does not need `SKEIN_PUBLIC_URL`.
-    return Object.defineProperty(made, 'url', { get: () => `${publicUrl()}/api/v1/fleets/${fleet}/callbacks/${made.token}` });
+    return Object.defineProperty(created, 'url', { get: () => `${publicUrl()}/api/v1/fleets/${fleet}/callbacks/${created.token}` });
   };
 }
 

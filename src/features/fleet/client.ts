@@ -21,7 +21,7 @@ import type { ClientReceipt, QueueingConnection } from './backlog/client.ts';
 import { CLUSTER_RULES, type ClusterOptions } from './cluster/options.ts';
 import { connectInHome, type FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from './flags/control.ts';
-import { type MeshClient, meshOver } from './mesh/api.ts';
+import { type MeshClient, meshFromTransport } from './mesh/api.ts';
 import { gatherThrough } from './mesh/gather-client.ts';
 import type { FleetMesh } from './mesh/types.ts';
 import { aFleetName, stateDirectory } from './names.ts';
@@ -111,28 +111,28 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
     if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
     const { connectQueueing } = await import('./backlog/client.ts');
     const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
-    return clientOf(queueing.connection, home, queueing);
+    return createFleetClient(queueing.connection, home, queueing);
   }
-  if (store === undefined) return clientOf(await connectInHome(home, name, timeoutMs, timeoutMs), home);
+  if (store === undefined) return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
   const { connectToNodes } = await import('./cluster/fleet-connection.ts');
-  return clientOf((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection, home);
+  return createFleetClient((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection, home);
 }
 
-export function meshOf(connection: FleetConnection): MeshClient {
-  return meshOver((request, signal) => connection.request(request, signal), gatherThrough(connection));
+export function createMeshClient(connection: FleetConnection): MeshClient {
+  return meshFromTransport((request, signal) => connection.request(request, signal), gatherThrough(connection));
 }
 
 /** Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. */
-export function clientOf(connection: FleetConnection, home: string | null = null, queueing?: QueueingConnection): FleetClient {
+export function createFleetClient(connection: FleetConnection, home: string | null = null, queueing?: QueueingConnection): FleetClient {
   const access = remoteAccess((request) => connection.request(request));
   const send = async (
     contract: Contract,
     given: unknown,
-    how: string | SendOptions | undefined,
+    callOptions: string | SendOptions | undefined,
     mayQueue: boolean,
   ): Promise<ClientReceipt> => {
     checkArgument('send', 'contract', contract, aContract);
-    const { key, trace, options } = acceptSendOptions(how);
+    const { key, trace, options } = acceptSendOptions(callOptions);
     const [{ type }, data] = [contract, copyJson(given, contract.type)];
     const request: SendRequest = { op: 'send', type, data, key, token: randomUUID(), ...trace, ...toSendOptions(options) };
     const receipt = await (queueing?.send(request, { field: idempotencyField(contract, data), mayQueue }) ??
@@ -142,21 +142,21 @@ export function clientOf(connection: FleetConnection, home: string | null = null
   };
   const client: FleetClient = {
     name: connection.fleet.name,
-    mesh: meshOf(connection),
+    mesh: createMeshClient(connection),
     ...flagControl((request) => connection.request(request)),
     ...messageMethods(access, async (file) => (await import('../flow/signer.ts')).openSigner(file, home)),
     ...remoteUsers((request) => connection.request(request)),
     approvals: () => access.approvals(null),
-    send: (contract, data, how) => send(contract, data, how, true) as never,
-    call: async (contract, data, how) => client.result<never>((await send(contract, data, how, false)).id),
-    async result(id, how = {}) {
+    send: (contract, data, callOptions) => send(contract, data, callOptions, true) as never,
+    call: async (contract, data, callOptions) => client.result<never>((await send(contract, data, callOptions, false)).id),
+    async result(id, callOptions = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
-      checkOptions('result', how, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
-      const deadline = how.timeoutMs === undefined ? undefined : AbortSignal.timeout(how.timeoutMs);
-      const signal = AbortSignal.any([how.signal, deadline].filter((one) => one !== undefined));
+      checkOptions('result', callOptions, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
+      const deadline = callOptions.timeoutMs === undefined ? undefined : AbortSignal.timeout(callOptions.timeoutMs);
+      const signal = AbortSignal.any([callOptions.signal, deadline].filter((one) => one !== undefined));
       return connection.request<never>({ op: 'result', id }, signal).catch((error: unknown) => {
-        throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${how.timeoutMs} ms`) : error;
+        throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${callOptions.timeoutMs} ms`) : error;
       });
     },
     async signal(id: string, signal: Contract | string, data?: unknown, key: string = randomUUID()) {
@@ -179,9 +179,9 @@ export function clientOf(connection: FleetConnection, home: string | null = null
       return connection.request({ op: 'cancel', id });
     },
     status: () => connection.request({ op: 'status' }),
-    async subscribe(how, subscriber) {
+    async subscribe(callOptions, subscriber) {
       const { outputs } = queueing === undefined ? connection.fleet : await connection.request<FleetSummary>({ op: 'describe' });
-      return subscribe(connection.outputLog(outputs), how, subscriber);
+      return subscribe(connection.outputLog(outputs), callOptions, subscriber);
     },
   };
   return client;

@@ -1,18 +1,18 @@
 /** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
 import { InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../runtime/embedded/index.ts';
-import { FLOW_ROOM } from '../flow/core/index.ts';
+import { FLOW_ACTOR } from '../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../flow/index.ts';
 import type { MessageAccess } from '../flow/message-access.ts';
 import { decodeValue } from '../flow/values.ts';
 import { listContracts } from './contract-list.ts';
 import { REQUEST_ENDED } from './abort.ts';
-import type { SendChosen } from './backlog/send.ts';
+import type { SendWithChosenId } from './backlog/send.ts';
 import { answerFlags } from './flags/control.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService } from './mesh/service.ts';
 import { AccessServer } from './remote-access.ts';
-import { endedResults, ownId } from './results.ts';
+import { endedResults, resolveMessageId } from './results.ts';
 import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition } from './types.ts';
@@ -28,7 +28,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
-  readonly sendAfterBacklog: SendChosen;
+  readonly sendAfterBacklog: SendWithChosenId;
 }
 
 export class CommandServer {
@@ -68,8 +68,8 @@ export class CommandServer {
     const ended = new AbortController();
     const timer = setTimeout(() => late.resolve({ pending: true }), ANSWER_MS);
     const work = async (): Promise<FleetAnswer> => {
-      const asked = (await socketRequest(this.#directory, request)) as FleetRequest;
-      return { value: (await this.#perform(asked, ended.signal)) ?? null };
+      const fleetRequest = (await socketRequest(this.#directory, request)) as FleetRequest;
+      return { value: (await this.#perform(fleetRequest, ended.signal)) ?? null };
     };
     const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), late.promise]);
     clearTimeout(timer);
@@ -105,7 +105,7 @@ export class CommandServer {
           request,
         );
       case 'signals':
-        return flow.host.ask(FLOW_ROOM, { ask: 'signals', id: await ownId(flow.access, request.id) });
+        return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await resolveMessageId(flow.access, request.id) });
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':
@@ -115,7 +115,7 @@ export class CommandServer {
       case 'start':
         return log.start(request.name, request.from);
       case 'read':
-        return fitting(await log.read(request.after, request.wait));
+        return limitPageSize(await log.read(request.after, request.wait));
       case 'acknowledge':
         return log.acknowledge(request.name, request.number);
       case 'flags':
@@ -160,7 +160,7 @@ export class CommandServer {
   }
 }
 
-function fitting(page: readonly FlowOutput[]): readonly FlowOutput[] {
+function limitPageSize(page: readonly FlowOutput[]): readonly FlowOutput[] {
   let chars = 0;
   const over = page.findIndex((output) => (chars += JSON.stringify(output).length) > PAGE_CHARS);
   return over === -1 ? page : page.slice(0, Math.max(1, over));

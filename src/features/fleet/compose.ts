@@ -3,7 +3,7 @@
  * agents, and the extra methods of a handler's context (memory, calls, mesh, flags). Does no I/O.
  */
 import { canonicalJson } from '../../core/kernel/index.ts';
-import { FLOW_ROOM, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
+import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
 import type { FlowPort } from '../flow/port.ts';
@@ -24,15 +24,15 @@ interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay'
 /** Creates the `ShardProbe` of a fleet with a single host. Agents that bid for requests read their load and state through it. */
 export function localProbe(withHost: <T>(use: (host: Pick<FlowPort, 'ask' | 'read'>) => Promise<T>) => Promise<T>): ShardProbe {
   return {
-    status: () => withHost((host) => host.ask(FLOW_ROOM, { ask: 'status' })) as Promise<FlowStatus>,
+    status: () => withHost((host) => host.ask(FLOW_ACTOR, { ask: 'status' })) as Promise<FlowStatus>,
     async hasState({ name }, key) {
       const prefix = statePrefix(stateOwner(name, canonicalJson(key)).owner);
-      return (await withHost((host) => host.read(FLOW_ROOM, { table: STATE_TABLE, prefix, limit: 1 }))).length > 0;
+      return (await withHost((host) => host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix, limit: 1 }))).length > 0;
     },
   };
 }
 
-export function shardsOf(agents: FleetDefinition['agents']): ShardSupport[] {
+export function findShardSupport(agents: FleetDefinition['agents']): ShardSupport[] {
   return agents.flatMap((agent) => (agent as { readonly shard?: ShardSupport }).shard ?? []);
 }
 
@@ -68,7 +68,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
   const { memory, remote, flags, cluster, mesh, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
-  const broker = shardsOf(agents)[0]?.broker(name, agents, services);
+  const broker = findShardSupport(agents)[0]?.broker(name, agents, services);
   // The memory's agent starts first, so that a message that becomes ready in the same commit recalls what was just learned.
   const system = [
     memoryAgent(memory),

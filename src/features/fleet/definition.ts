@@ -1,17 +1,17 @@
 /** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
-import { aRetention } from '../../runtime/embedded/store/retention.ts';
+import { retentionRule } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import type { Agent } from '../flow/open.ts';
-import { misfits } from '../flow/core/index.ts';
+import { findPlanProblems } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/describe.ts';
 import { aFlag } from '../flow/flag.ts';
 import { rulesProblem } from '../memory/core/conflicts.ts';
 import { anEmbeddings, aReranker, type Embeddings } from '../memory/embeddings.ts';
 import type { MemoryOptions } from '../memory/index.ts';
 import { FLEET_BRAND } from './brand.ts';
-import { composeFleet, shardsOf } from './compose.ts';
+import { composeFleet, findShardSupport } from './compose.ts';
 import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
@@ -48,7 +48,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     slo: DEFINITION_RULES.slo,
     keepOutputs: DEFINITION_RULES.keepOutputs,
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
-    retention: aRetention,
+    retention: retentionRule,
     embeddings: anEmbeddings,
     memory: aFleetMemory,
     rules: is.listOf(is.object),
@@ -71,7 +71,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     ...shared
   } = options;
   const owner = `fleet ${name}`;
-  const shards = shardsOf(given);
+  const shards = findShardSupport(given);
   const agents = [...given, ...(shards[0]?.companions(name, given) ?? [])];
   const timetables = schedules.map((schedule) => new Timetable(owner, schedule));
   const plans = agents.map(({ plan }) => plan);
@@ -96,13 +96,13 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const definition: FleetDefinition = {
     ...parts,
     [FLEET_BRAND]: true,
-    memoryOptions: () => memoryOptionsOf(memory, embeddings), // a function, so that logging the definition prints no key
+    memoryOptions: () => toMemoryOptions(memory, embeddings), // a function, so that logging the definition prints no key
     hasBudget: shared.budget !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (how = {}) => (await import('./open.ts')).startFleet(definition, how),
     replay: async (how = {}) => (await import('./replay.ts')).replayFleet(definition, how),
   };
-  const problems = problemsOf(definition);
+  const problems = findDefinitionProblems(definition);
   if (problems.length > 0) throw new InvalidOptionError(`${owner}: ${problems.join('; ')}`);
   return Object.freeze(definition);
 }
@@ -148,13 +148,13 @@ function copyTopic<T extends object>(topic: T): T {
   return copy;
 }
 
-function memoryOptionsOf(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
+function toMemoryOptions(given: FleetMemoryOptions | undefined, embeddings: Embeddings | undefined): Partial<MemoryOptions> {
   const { conflicts, functional, ...options } = given ?? {};
   const config = { ...(conflicts && { conflicts }), ...(functional && { functional }) };
   return { ...options, config, ...(embeddings === undefined ? {} : { embeddings }) };
 }
 
-function problemsOf({ agents, inputs, offers, outputs, timetables, flags }: FleetDefinition): string[] {
+function findDefinitionProblems({ agents, inputs, offers, outputs, timetables, flags }: FleetDefinition): string[] {
   const plans = agents.map(({ plan }) => plan);
   const problems: string[] = [];
   if (offers.length > OFFERS_MAX) problems.push(`its agents offer ${offers.length} contracts, and the limit is ${OFFERS_MAX}`);
@@ -171,7 +171,7 @@ function problemsOf({ agents, inputs, offers, outputs, timetables, flags }: Flee
   }
   for (const [i, { name }] of flags.entries())
     if (flags.findIndex((one) => one.name === name) < i) problems.push(`two flags are called ${name}`);
-  return [...problems, ...misfits({ agents: plans, takes: inputs, says: outputs })];
+  return [...problems, ...findPlanProblems({ agents: plans, takes: inputs, says: outputs })];
 }
 
 function has(contracts: readonly Contract[], { type }: Contract): boolean {

@@ -6,10 +6,10 @@ import { existsSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { InvalidOptionError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { makeHome } from '../../runtime/embedded/home.ts';
-import { dataKeyOf, encryptDirectory, hasPlainText } from '../../runtime/embedded/store/encryption.ts';
+import { createStateDirectory } from '../../runtime/embedded/home.ts';
+import { loadDataKey, encryptDirectory, hasPlainText } from '../../runtime/embedded/store/encryption.ts';
 import type { Flow } from '../flow/index.ts';
-import { accessOf } from '../flow/open.ts';
+import { localMessageAccess } from '../flow/open.ts';
 import type { BackendContext, FleetBackend } from './backend.ts';
 import { fileBacklog } from './backlog/file.ts';
 import { serveBacklog } from './backlog/serve.ts';
@@ -24,7 +24,7 @@ import { hostFlags } from './flags/store.ts';
 import { FleetHost } from './fleet-host.ts';
 import { FleetMemory, limitedMemoryOptions } from './fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
-import { metricsOf, readinessOf, storeFailures } from './monitoring.ts';
+import { renderFleetMetrics, fleetReadiness, storeFailures } from './monitoring.ts';
 import { memoryHost, partitionDirectory } from './names.ts';
 import { runTimetable } from './schedule-timer.ts';
 import { keepIndexed } from './search/keeper.ts';
@@ -74,7 +74,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         serveBacklog(definition, {
           backlog: queued,
           flow,
-          access: accessOf(client, () => flow.approvals()),
+          access: localMessageAccess(client, () => flow.approvals()),
           submit: (input) => client.submit(input),
           warn,
           stopping: stopping.signal,
@@ -106,8 +106,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           ...(await backlog).methods,
           ...users,
           memory: () => memory.open(),
-          metrics: () => metricsOf(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
-          readiness: () => readinessOf(flow, home, name, stopping.signal.aborted),
+          metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
+          readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),
         },
         log: host.log,
         flags,
@@ -128,14 +128,14 @@ function setUpEncryption(definition: FleetDefinition, home: string, keySource: s
   const warn = (text: string): void => process.emitWarning(`the fleet ${name} ${text}`, 'SkeinWarning');
   if (keySource === undefined) {
     const fields = encryptedFields(definition).join(', ');
-    if (dataKeyOf(directory) === null && fields !== '')
+    if (loadDataKey(directory) === null && fields !== '')
       warn(`stores ${fields} unencrypted: pass security.keySource, or set SKEIN_ENCRYPTION_KEY for skein up`);
     return;
   }
   if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:'))
     throw new InvalidOptionError(`fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`);
   const hasData = [directory, join(home, 'memory', memoryHost(name))].some((path) => existsSync(path));
-  makeHome(home);
+  createStateDirectory(home);
   encryptDirectory(
     directory,
     keySource.startsWith('file:') ? `file:${resolve(keySource.slice('file:'.length))}` : keySource,

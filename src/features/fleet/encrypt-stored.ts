@@ -5,10 +5,10 @@
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { hostId } from '../../platform/host-address.ts';
-import { witnessOf } from '../../runtime/embedded/places.ts';
+import { witnessPath } from '../../runtime/embedded/places.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 import { encryptColumns, encryptFiles, STORE_COLUMNS } from './io/encrypt-existing.ts';
-import { dataKeyOf, markAllEncrypted } from '../../runtime/embedded/store/encryption.ts';
+import { loadDataKey, markAllEncrypted } from '../../runtime/embedded/store/encryption.ts';
 import { sqliteErasable } from '../../runtime/embedded/store/erasable.ts';
 import { rebuildStore, withClosedStore } from '../../runtime/embedded/store/prune-closed.ts';
 import { MEMORY_REALM } from '../memory/location.ts';
@@ -24,9 +24,9 @@ import { removeLeftovers } from './users/leftovers.ts';
  */
 export async function encryptStored(home: string, fleet: string): Promise<string[]> {
   const directory = partitionDirectory(home, fleet, 0);
-  const [path, key, host] = [join(directory, 'store.db'), dataKeyOf(directory)!, memoryHost(fleet)];
+  const [path, key, host] = [join(directory, 'store.db'), loadDataKey(directory)!, memoryHost(fleet)];
   if (existsSync(path))
-    await withClosedStore(path, { path: witnessOf(home), name: `host/flow/${fleet}` }, async ({ store }) => {
+    await withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async ({ store }) => {
       encryptColumns(path, key, STORE_COLUMNS);
       await sqliteErasable(path, store).scrub();
       encryptFiles(join(directory, 'blobs'), (stored) => key.seal(key.open(stored)));

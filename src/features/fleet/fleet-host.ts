@@ -1,10 +1,10 @@
 /** Opens the flow host of a fleet, or of one of its partitions, with the fleet's own actors, its output log and its events. */
-import { traceOf } from '../../core/ports/trace-context.ts';
+import { pickTraceContext } from '../../core/ports/trace-context.ts';
 import type { FlowClient } from '../flow/client.ts';
 import { guarded } from '../flow/describe.ts';
 import type { Drained, DrainOptions, Flow } from '../flow/index.ts';
 import { type HostInternals, openFlowWith } from '../flow/open.ts';
-import { CursorRoom, FlagRoom } from './core/index.ts';
+import { CursorActor, FlagActor } from './core/index.ts';
 import { LocalOutputLog } from './output-log.ts';
 import type { ComposedFleet, FleetEvent } from './types.ts';
 
@@ -43,7 +43,7 @@ export class FleetHost {
         onOutput: (output) => {
           const { number, message } = output;
           this.log.wake();
-          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation, ...traceOf(message) });
+          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation, ...pickTraceContext(message) });
           return options.onOutput?.(output);
         },
         onApproval(request) {
@@ -59,7 +59,7 @@ export class FleetHost {
         ...internals,
         onEvent,
         onOpened: this.#client.resolve,
-        rooms: [() => new CursorRoom(), () => new FlagRoom(), ...(internals.rooms ?? [])],
+        rooms: [() => new CursorActor(), () => new FlagActor(), ...(internals.rooms ?? [])],
       },
     );
     this.#flow.resolve(flow);

@@ -4,9 +4,9 @@
  */
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { messageOf, StorageError } from '../../core/kernel/index.ts';
+import { errorMessage, StorageError } from '../../core/kernel/index.ts';
 import { syncPath, writeAtomic } from '../../runtime/embedded/atomic-file.ts';
-import { dataKeyOf } from '../../runtime/embedded/store/encryption.ts';
+import { loadDataKey } from '../../runtime/embedded/store/encryption.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { pendingDirectory, pendingFiles } from '../memory/unlearned.ts';
 import { memoryHost, partitionDirectory } from './names.ts';
@@ -28,7 +28,7 @@ export class PendingLearns implements RequestStore {
     const writing = this.#write(key, request).finally(() => this.#writing.delete(writing));
     this.#writing.add(writing);
     return writing.catch((cause: unknown) => {
-      throw new StorageError(`cannot store the text to learn in ${this.#directory}: ${messageOf(cause)}`, { cause });
+      throw new StorageError(`cannot store the text to learn in ${this.#directory}: ${errorMessage(cause)}`, { cause });
     });
   }
 
@@ -36,7 +36,7 @@ export class PendingLearns implements RequestStore {
     const created = await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const json = JSON.stringify(request);
     // Replace the file atomically, because an earlier attempt may already have committed this key.
-    await writeAtomic(join(this.#directory, key), dataKeyOf(this.#fleetDirectory)?.sealText(json) ?? json, {
+    await writeAtomic(join(this.#directory, key), loadDataKey(this.#fleetDirectory)?.sealText(json) ?? json, {
       mode: 0o600,
       flush: true,
     });
@@ -48,7 +48,7 @@ export class PendingLearns implements RequestStore {
     const path = join(this.#directory, key);
     try {
       const stored = await readFile(path, 'utf8');
-      return JSON.parse(dataKeyOf(this.#fleetDirectory)?.openText(stored) ?? stored) as PendingLearn;
+      return JSON.parse(loadDataKey(this.#fleetDirectory)?.openText(stored) ?? stored) as PendingLearn;
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code !== 'ENOENT') throw cause;
       throw new NonRetryableError(`the text to learn is gone: ${path} was deleted, for example with the memory`, { cause });
@@ -70,7 +70,7 @@ export class PendingLearns implements RequestStore {
    * Deletes one user's requests. `user` is the hash of the user's id. It also deletes all temporary files, since a truncated one
    * may not name its user.
    */
-  async discardOf(user: string): Promise<void> {
+  async discardForUser(user: string): Promise<void> {
     const discard = async ({ key, version }: StoredRequest): Promise<void> => {
       if (version !== key || (await this.get(version).catch(() => null))?.user === user) await this.remove(version);
     };

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { memory } from '../../core/contracts/index.ts';
-import { ClosedError, messageOf } from '../../core/kernel/index.ts';
+import { ClosedError, errorMessage } from '../../core/kernel/index.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { NonRetryableError } from '../flow/index.ts';
 import { MemoryRefused } from '../memory/errors.ts';
@@ -23,9 +23,9 @@ import type { UserMemory } from './users/node-data.ts';
 /** Memory options for a process that only reads or erases, and so needs no models. */
 export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
 
-const KEY_KEPT_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
+const KEY_TRUSTED_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
 /** The default scope of each kind of memory. The memory belongs to one fleet, so `universal` means all of its agents. */
-const SHARED = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
+const DEFAULT_SCOPES = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
 
 /** The memory options of a running fleet, with embedding calls subject to the fleet's halts and budget. */
 export function limitedMemoryOptions(
@@ -46,7 +46,7 @@ export function limitedMemoryOptions(
         .then((calls) => calls.charge({ key: `${MEMORY_AGENT}/`, spend, entry }, randomUUID()))
         .catch((error: unknown) =>
           process.emitWarning(
-            `the fleet ${name} has not recorded ${spend.tokens} embedding tokens: ${messageOf(error)}`,
+            `the fleet ${name} has not recorded ${spend.tokens} embedding tokens: ${errorMessage(error)}`,
             'SkeinWarning',
           ),
         );
@@ -99,7 +99,7 @@ export class FleetMemory implements RecallStore, UserMemory {
   }
 
   discardPending(user: string): Promise<void> {
-    return this.#files.discardOf(user);
+    return this.#files.discardForUser(user);
   }
 
   async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
@@ -126,14 +126,14 @@ export class FleetMemory implements RecallStore, UserMemory {
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
     const learning = this.#learn(request, caller, since).finally(() => this.#learning.delete(learning));
     this.#learning.add(learning);
-    return this.#options.consensus === undefined ? learning : learning.then((id) => this.#agreed(id));
+    return this.#options.consensus === undefined ? learning : learning.then((id) => this.#awaitConsensus(id));
   }
 
   /**
    * Waits for consensus on a learned memory. A proposal without a quorum throws a retryable error, and one that has lost becomes
    * a dead letter.
    */
-  async #agreed(id: string): Promise<string> {
+  async #awaitConsensus(id: string): Promise<string> {
     const opened = await this.open();
     if (opened.get(id)?.scope !== 'universal') return id;
     const { status, detail } = await opened.agreement(id);
@@ -162,7 +162,7 @@ export class FleetMemory implements RecallStore, UserMemory {
         home: this.#home,
         host: this.#host,
         ...this.#options,
-        config: { defaultScopes: SHARED, ...this.#options.config },
+        config: { defaultScopes: DEFAULT_SCOPES, ...this.#options.config },
       };
       return (this.#memory = await openMemory(options));
     } catch (error) {
@@ -177,7 +177,7 @@ export class FleetMemory implements RecallStore, UserMemory {
     const opened = await this.open();
     // After a long outage the idempotency key may have expired although the first attempt stored the memory, so look for that
     // memory first.
-    const isOld = this.#options.shared === undefined && Date.now() - since > KEY_KEPT_MS;
+    const isOld = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
     const isOwn = ({ scope }: memory.EngramRecord): boolean =>
       userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);
     const stored = isOld

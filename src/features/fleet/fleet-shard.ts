@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CancelledError, ClosedError, isId, messageOf } from '../../core/kernel/index.ts';
+import { CancelledError, ClosedError, isId, errorMessage } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { userHash } from '../../core/protocol/user-key.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
@@ -67,13 +67,13 @@ export class FleetShard implements RemoteCalls {
 
   async call(type: string, data: unknown, caller: Caller): Promise<{ readonly result: unknown; readonly by: string }> {
     const stopped = AbortSignal.any([this.#stopping, caller.signal]);
-    const answer = await unlessAborted(this.#need(type, data, caller), stopped).catch((error: unknown) => {
+    const answer = await unlessAborted(this.#request(type, data, caller), stopped).catch((error: unknown) => {
       throw this.#stopping.aborted ? new InterruptedError('the fleet is stopping') : error;
     });
     if (answer.ok) return answer;
-    const isPassing = ['halted', 'closed', 'overloaded'].includes(answer.code);
+    const isTransient = ['halted', 'closed', 'overloaded'].includes(answer.code);
     const detail = `the call of ${type} failed: ${answer.detail}`;
-    throw isPassing ? new Error(detail) : new NonRetryableError(detail);
+    throw isTransient ? new Error(detail) : new NonRetryableError(detail);
   }
 
   async close(): Promise<void> {
@@ -88,7 +88,7 @@ export class FleetShard implements RemoteCalls {
         if (isNeeded()) return void (await this.open());
       } catch (error) {
         failures += 1;
-        process.emitWarning(`other shards cannot call the fleet ${this.#definition.name}: ${messageOf(error)}`, 'SkeinWarning');
+        process.emitWarning(`other shards cannot call the fleet ${this.#definition.name}: ${errorMessage(error)}`, 'SkeinWarning');
       }
     }
   }
@@ -107,7 +107,7 @@ export class FleetShard implements RemoteCalls {
     });
   }
 
-  async #need(type: string, data: unknown, { agent, userKey, correlation, idempotencyKey, signal }: Caller): Promise<NeedAnswer> {
+  async #request(type: string, data: unknown, { agent, userKey, correlation, idempotencyKey, signal }: Caller): Promise<NeedAnswer> {
     const { capabilityOf } = await import('../shards/index.ts');
     this.#stopping.throwIfAborted();
     const shard = await this.open();

@@ -2,7 +2,7 @@
  * Hot reload. A framework that evaluates the user's module again opens a new definition of a fleet that this process still runs. The old
  * instance is drained, the new one takes its place, and every handle continues with it.
  */
-import { ClosedError, getField, messageOf, SkeinError } from '../../core/kernel/index.ts';
+import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { MessageStream, StreamOptions } from '../flow/index.ts';
 import { resumedStream } from './resumed-stream.ts';
@@ -104,8 +104,8 @@ class RunningSlot {
       this.#opened = [definition, how];
     } catch (error) {
       this.#instance = await this.#start(...this.#opened).catch((cause: unknown) => {
-        const what = `the fleet ${definition.name} has stopped: its new code did not open (${messageOf(error)}), nor did the old`;
-        throw new SkeinError('host-failed', `${what} (${messageOf(cause)})`, { cause });
+        const what = `the fleet ${definition.name} has stopped: its new code did not open (${errorMessage(error)}), nor did the old`;
+        throw new SkeinError('host-failed', `${what} (${errorMessage(cause)})`, { cause });
       });
       throw error;
     }
@@ -123,7 +123,7 @@ class RunningSlot {
     const handle = {
       ...this.#forwarding((one) => one),
       mesh: this.#forwarding((one) => one.mesh),
-      send: (...args: unknown[]) => this.#use((one) => invoke(one, 'send', args), isRefusal),
+      send: (...args: unknown[]) => this.#use((one) => invoke(one, 'send', args), isInputRejected),
       call: (...args: unknown[]) => this.#call(args),
       stream: (id: string, options?: StreamOptions) => this.#stream(id, options),
       subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
@@ -171,9 +171,9 @@ class RunningSlot {
     if (process.env.NODE_ENV !== 'development' && process.env.NEXT_RUNTIME === undefined) {
       const how = args[2];
       const hasKey = typeof how === 'string' || (getField(how, 'key') ?? getField(how, 'id')) !== undefined;
-      return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isRefusal);
+      return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isInputRejected);
     }
-    const { id } = await this.#use((one) => invoke<{ readonly id: string }>(one, 'send', args), isRefusal);
+    const { id } = await this.#use((one) => invoke<{ readonly id: string }>(one, 'send', args), isInputRejected);
     return this.handle.result(id);
   }
 
@@ -209,6 +209,6 @@ function always(): boolean {
 }
 
 /** Whether the error proves that the input was not stored, so that sending it again is safe. */
-function isRefusal(error: ClosedError): boolean {
+function isInputRejected(error: ClosedError): boolean {
   return error.message.endsWith('accepts no more inputs');
 }

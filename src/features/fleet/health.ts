@@ -1,11 +1,11 @@
 /** The health endpoints of a process that runs a fleet. They stay up while the fleet reloads. */
 import type { RequestListener } from 'node:http';
-import { answerHealth, type Readiness } from '../../runtime/embedded/health-server.ts';
+import { handleHealthRequest, type Readiness } from '../../runtime/embedded/health-server.ts';
 import { refuseInJson } from '../../runtime/embedded/http-guard.ts';
 
 export type { Readiness };
 
-const UNASKED: Readiness = { status: 'ready', reasons: [] };
+const PLACEHOLDER_READINESS: Readiness = { status: 'ready', reasons: [] };
 
 export interface Monitored {
   metrics(): Promise<string>;
@@ -17,9 +17,9 @@ export function fleetProbes(fleet: Monitored): RequestListener {
   return (request, response) => {
     const answer = async (): Promise<void> => {
       const metrics = request.url === '/metrics' ? await fleet.metrics() : '';
-      const readiness = request.url === '/readyz' ? await fleet.readiness() : UNASKED;
+      const readiness = request.url === '/readyz' ? await fleet.readiness() : PLACEHOLDER_READINESS;
       if (
-        !answerHealth(
+        !handleHealthRequest(
           request,
           response,
           () => metrics,

@@ -4,14 +4,14 @@ import { InvalidOptionError, SkeinError, TimeoutError } from '../../core/kernel/
 import type { Contract } from '../../core/protocol/index.ts';
 import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions } from '../flow/index.ts';
 import { messageStream, type StreamEvent, type StreamOptions } from '../flow/stream-events.ts';
-import { type Call, type ClientOptions, failureOf, Transport } from './http-transport.ts';
+import { type Call, type ClientOptions, messageFailureError, Transport } from './http-transport.ts';
 import type { FleetDefinition } from './types.ts';
 
 const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
 
 /** A contract's full type, such as `shop.intent.order.v1`, or its short name, `order`. */
-type NameOf<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
-type Named<C extends Contract, N> = C extends unknown ? (N extends NameOf<C> ? C : never) : never;
+type ContractName<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
+type Named<C extends Contract, N> = C extends unknown ? (N extends ContractName<C> ? C : never) : never;
 type Data<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
 type Result<C> = C extends Contract<unknown, infer R> ? R : never;
 
@@ -39,13 +39,13 @@ export interface HttpClient<C extends Contract = Contract> extends Pick<MessageM
    *
    * @throws SkeinError with the code `idempotency-conflict` if an earlier message has its id or key, but different data.
    */
-  send<N extends NameOf<C>>(
+  send<N extends ContractName<C>>(
     contract: N,
     data: Data<Named<C, N>>,
     key?: string | SendOptions,
   ): Promise<{ readonly id: MessageId<Result<Named<C, N>>> }>;
   /** `send` followed by `result`. */
-  call<N extends NameOf<C>>(contract: N, data: Data<Named<C, N>>, key?: string | SendOptions): Promise<Result<Named<C, N>>>;
+  call<N extends ContractName<C>>(contract: N, data: Data<Named<C, N>>, key?: string | SendOptions): Promise<Result<Named<C, N>>>;
   /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
   /** Delivers a signal, by its name or that of its contract. False if the message has ended or is unknown. Default `data`: `{}`. */
@@ -90,7 +90,7 @@ export function createClient(options: ClientOptions): HttpClient {
   const http = new Transport(options);
   const { fleet } = options;
   const base = `/fleets/${segment(fleet)}`;
-  const at = (id: string, rest = ''): string => `${base}/messages/${segment(id)}${rest}`;
+  const messagePath = (id: string, rest = ''): string => `${base}/messages/${segment(id)}${rest}`;
   const ifOpen = (call: Call): Promise<boolean> =>
     http.json(call).then(
       () => true,
@@ -99,7 +99,7 @@ export function createClient(options: ClientOptions): HttpClient {
   const decide = async (id: string, decision: string, body: object = {}): Promise<void> =>
     void (await http.json({ path: `/approvals/${segment(id)}/${decision}`, body }));
   async function* events<T>(id: string, { after, agent, signal }: StreamOptions): AsyncGenerator<StreamEvent<T>> {
-    for await (const event of http.events<StreamEvent<T>>({ path: at(id, '/stream'), query: { after, agent }, signal })) {
+    for await (const event of http.events<StreamEvent<T>>({ path: messagePath(id, '/stream'), query: { after, agent }, signal })) {
       yield event;
       if (event.type === 'end') return;
     }
@@ -122,20 +122,20 @@ export function createClient(options: ClientOptions): HttpClient {
       for (const deadline = Date.now() + timeoutMs; ;) {
         const wait = Math.max(0, Math.min(WAIT_SECONDS, (deadline - Date.now()) / 1000));
         // oxlint-disable-next-line no-await-in-loop -- a long poll
-        const { state, result, error } = await http.json<Outcome>({ path: at(id, '/result'), query: { wait }, signal });
+        const { state, result, error } = await http.json<Outcome>({ path: messagePath(id, '/result'), query: { wait }, signal });
         if (state === 'completed') return result;
-        if (error !== undefined) throw failureOf(state, error.message, error.reason);
+        if (error !== undefined) throw messageFailureError(state, error.message, error.reason);
         if (!(Date.now() < deadline)) throw new TimeoutError(`message ${id} has not ended within ${timeoutMs} ms`);
       }
     },
     signal: async (id, name, data = {}, key = randomKey()) =>
       ifOpen({
-        path: at(id, `/signals/${segment(name)}`),
+        path: messagePath(id, `/signals/${segment(name)}`),
         body: { data: copyJson(data, `the signal ${name}`) },
         headers: keyHeader(key),
       }),
-    cancel: async (id) => ifOpen({ path: at(id, '/cancel'), body: {} }),
-    describe: async (id) => http.json({ path: at(id) }),
+    cancel: async (id) => ifOpen({ path: messagePath(id, '/cancel'), body: {} }),
+    describe: async (id) => http.json({ path: messagePath(id) }),
     async find({ attributes, ...query }) {
       // An attribute that is `undefined` by mistake must not widen the search, so it is sent as null, which the server rejects.
       const json = JSON.stringify(attributes, (_, value: unknown) => value ?? null);
@@ -148,7 +148,7 @@ export function createClient(options: ClientOptions): HttpClient {
     stream: (id, how = {}) =>
       messageStream(
         () => events(id, how),
-        ({ state, error = '' }) => failureOf(state, error),
+        ({ state, error = '' }) => messageFailureError(state, error),
       ),
     async approvals() {
       const all: PendingApproval[] = [];
@@ -186,9 +186,9 @@ function checkClientOptions(options: Partial<ClientOptions> = {}): void {
 }
 
 /** Encodes one segment of a URL path. It rejects `.` and `..`, which `fetch` would resolve to another route. */
-function segment(word: string): string {
-  if (typeof word === 'string' && !/^\.{0,2}$/.test(word) && word.isWellFormed()) return encodeURIComponent(word);
-  throw new InvalidOptionError(`${JSON.stringify(word)} cannot be an id or a name in a URL`);
+function segment(value: string): string {
+  if (typeof value === 'string' && !/^\.{0,2}$/.test(value) && value.isWellFormed()) return encodeURIComponent(value);
+  throw new InvalidOptionError(`${JSON.stringify(value)} cannot be an id or a name in a URL`);
 }
 
 function keyHeader(key: string | undefined): Readonly<Record<string, string>> {

@@ -8,14 +8,14 @@ import {
   InvalidDataError,
   InvalidOptionError,
   MessageFailedError,
-  messageOf,
+  errorMessage,
   OverloadedError,
   SkeinError,
 } from '../../core/kernel/errors.ts';
 
 const PAUSE_MS = 100;
 const PAUSE_MS_MAX = 2_000;
-const SILENCE_MS = 45_000; // the idle timeout; the server answers or sends a heartbeat within 30 seconds
+const IDLE_TIMEOUT_MS = 45_000; // the idle timeout; the server answers or sends a heartbeat within 30 seconds
 const TEMPORARY = new Set([429, 502, 503, 504]);
 
 /** The options of `createClient`. */
@@ -84,8 +84,8 @@ export class Transport {
           const blocks = part.includes('\n') ? (rest + part).split('\n\n') : [rest + part];
           rest = blocks.pop()!;
           for (const block of blocks) {
-            const { event, id, data } = fieldsOf(block);
-            if (event === 'problem') throw errorOf(parse(data ?? '') as Problem);
+            const { event, id, data } = parseEventFields(block);
+            if (event === 'problem') throw problemToError(parse(data ?? '') as Problem);
             retries = this.#retries(call);
             lastId = id ?? lastId;
             call.signal?.throwIfAborted();
@@ -120,21 +120,21 @@ export class Transport {
   async *#text({ path, query = {}, body, headers, signal }: Call): AsyncGenerator<string> {
     const { url, token, fetch: send = fetch } = this.#options;
     const bearer = typeof token === 'function' ? await token() : token;
-    const search = String(new URLSearchParams(present(query)));
+    const search = String(new URLSearchParams(definedEntries(query)));
     const all = { ...headers, authorization: bearer && `Bearer ${bearer.trim()}`, 'content-type': body && 'application/json' };
     const stop = new AbortController();
     const abort = (): void => stop.abort();
     const init = {
-      headers: new Headers(present(all)),
+      headers: new Headers(definedEntries(all)),
       signal: stop.signal,
       ...(body && { method: 'POST', body: JSON.stringify(body) }),
     };
-    const watched = async <T>(pending: Promise<T>): Promise<T> => {
-      const timer = setTimeout(abort, SILENCE_MS);
+    const withIdleTimeout = async <T>(pending: Promise<T>): Promise<T> => {
+      const timer = setTimeout(abort, IDLE_TIMEOUT_MS);
       try {
         return await pending;
       } catch (error) {
-        throw unreachable(`${String(url)} does not answer: ${messageOf((error as Error).cause ?? error)}`, error);
+        throw unreachable(`${String(url)} does not answer: ${errorMessage((error as Error).cause ?? error)}`, error);
       } finally {
         clearTimeout(timer);
       }
@@ -142,12 +142,12 @@ export class Transport {
     signal?.throwIfAborted();
     signal?.addEventListener('abort', abort);
     try {
-      const response = await watched(send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init));
-      if (!response.ok) throw errorOf(problemOf(response.status, await watched(response.text())));
+      const response = await withIdleTimeout(send(`${String(url).replace(/\/$/, '')}/api/v1${path}${search && '?'}${search}`, init));
+      if (!response.ok) throw problemToError(parseProblem(response.status, await withIdleTimeout(response.text())));
       if (response.body === null) return;
       const [reader, decoder] = [response.body.getReader(), new TextDecoder()];
       // oxlint-disable-next-line no-await-in-loop -- in order
-      for (let read; !(read = await watched(reader.read())).done;)
+      for (let read; !(read = await withIdleTimeout(reader.read())).done;)
         yield decoder.decode(read.value as Uint8Array, { stream: true });
     } finally {
       signal?.removeEventListener('abort', abort);
@@ -157,15 +157,15 @@ export class Transport {
 }
 
 /** The error for a message that did not complete. */
-export function failureOf(state: string, message: string, reason?: string | null): Error {
+export function messageFailureError(state: string, message: string, reason?: string | null): Error {
   return state === 'cancelled' ? new CancelledError(message) : new MessageFailedError(message, reason == null ? {} : { reason });
 }
 
-function present(fields: Readonly<Record<string, string | number | undefined>>): [string, string][] {
+function definedEntries(fields: Readonly<Record<string, string | number | undefined>>): [string, string][] {
   return Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)]]));
 }
 
-function fieldsOf(block: string): Readonly<Record<string, string | undefined>> {
+function parseEventFields(block: string): Readonly<Record<string, string | undefined>> {
   return Object.fromEntries(block.split('\n').map((line) => line.split(/: (.*)/s, 2) as [string, string]));
 }
 
@@ -178,7 +178,7 @@ function parse(text: string): unknown {
 }
 
 /** Parses an error response. It may come from a proxy, in a format other than Skein's. */
-function problemOf(status: number, text: string): Problem {
+function parseProblem(status: number, text: string): Problem {
   const problem = text.startsWith('{"status":') ? (parse(text) as Problem) : null;
   if (problem?.code !== undefined) return problem;
   return {
@@ -188,7 +188,7 @@ function problemOf(status: number, text: string): Problem {
   };
 }
 
-function errorOf({ status, code, detail, details = [] }: Problem): Error {
+function problemToError({ status, code, detail, details = [] }: Problem): Error {
   const message = [detail, ...details].join('; ');
   if (code === 'invalid-data') return new InvalidDataError(message);
   if (code === 'invalid-option' || code === 'invalid-request') return new InvalidOptionError(message);

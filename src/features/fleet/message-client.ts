@@ -8,15 +8,15 @@ import { ResultWaiters } from './results.ts';
 import { decodeError } from './wire.ts';
 
 const SEND_MS = 30_000;
-const LOOK_MS = 1_000;
+const POLL_MS = 1_000;
 const FAILURES: ReadonlySet<string> = new Set(['message-failed', 'deadlock', 'cancelled']);
 
-type Held = Pick<ApprovalRequest, 'id' | 'reason' | 'correlation'>;
+type PendingRequest = Pick<ApprovalRequest, 'id' | 'reason' | 'correlation'>;
 
 /** `pending` covers queued, running, and paused by a halt or a budget. A `held` message waits for a person's approval. */
 export type MessageState = { readonly id: string } & (
   | { readonly state: 'pending' | 'cancelled' }
-  | { readonly state: 'held'; readonly approvals: readonly Pick<Held, 'id' | 'reason'>[] }
+  | { readonly state: 'held'; readonly approvals: readonly Pick<PendingRequest, 'id' | 'reason'>[] }
   | { readonly state: 'completed'; readonly result: unknown }
   | { readonly state: 'denied' | 'failed'; readonly error: string }
 );
@@ -36,7 +36,7 @@ export class MessageClient {
   readonly #connection: FleetConnection;
   readonly #waiters: ResultWaiters;
   readonly #sender: { readonly person: string };
-  #held: Promise<readonly Held[]> | null = null;
+  #approvalsRequest: Promise<readonly PendingRequest[]> | null = null;
 
   /** `sender` is the name that the ledger records. */
   static async open(connection: FleetConnection, sender: string): Promise<MessageClient> {
@@ -83,7 +83,7 @@ export class MessageClient {
   async state(id: string, signal: AbortSignal, waitMs = 0): Promise<MessageState> {
     const outcome = await this.#waiters.outcome(id, waitMs, signal);
     if (outcome === null) {
-      const approvals = (await this.#readHeld()).flatMap(({ correlation, ...rest }) => (correlation === id ? [rest] : []));
+      const approvals = (await this.#readApprovals()).flatMap(({ correlation, ...rest }) => (correlation === id ? [rest] : []));
       return approvals.length === 0 ? { id, state: 'pending' } : { id, state: 'held', approvals };
     }
     if ('value' in outcome) return { id, state: 'completed', result: outcome.value };
@@ -97,7 +97,7 @@ export class MessageClient {
     const until = performance.now() + waitMs;
     for (let last = ''; last === '' || performance.now() < until;) {
       // oxlint-disable-next-line no-await-in-loop -- polling for approvals
-      const now = await this.state(id, signal, last === '' ? 0 : Math.min(LOOK_MS, until - performance.now()));
+      const now = await this.state(id, signal, last === '' ? 0 : Math.min(POLL_MS, until - performance.now()));
       if (JSON.stringify(now) !== last) yield now;
       if (now.state !== 'pending' && now.state !== 'held') return;
       last = JSON.stringify(now);
@@ -107,11 +107,11 @@ export class MessageClient {
   /** Cancels a message and the work that it has caused. Resolves with its state, which is unchanged if it had already ended. */
   async cancel(id: string, signal: AbortSignal): Promise<MessageState> {
     await this.#connection.request({ op: 'cancel', id, ...this.#sender }, signal);
-    return this.state(id, signal, LOOK_MS);
+    return this.state(id, signal, POLL_MS);
   }
 
   /** Reads the pending approvals. Concurrent callers share one request. */
-  #readHeld(): Promise<readonly Held[]> {
-    return (this.#held ??= this.#connection.request<Held[]>({ op: 'approvals' }).finally(() => (this.#held = null)));
+  #readApprovals(): Promise<readonly PendingRequest[]> {
+    return (this.#approvalsRequest ??= this.#connection.request<PendingRequest[]>({ op: 'approvals' }).finally(() => (this.#approvalsRequest = null)));
   }
 }

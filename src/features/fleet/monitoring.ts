@@ -1,15 +1,15 @@
 /** The metrics and the readiness of a running fleet. */
 import { join } from 'node:path';
 import { type Alert, STORE_FAILING } from '../../core/governance/index.ts';
-import { messageOf } from '../../core/kernel/index.ts';
-import { exposition, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
+import { formatPrometheus, HaltRegister, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
 import type { Flow } from '../flow/index.ts';
 import { fleetHaltScopes } from './names.ts';
 
-export async function metricsOf(
+export async function renderFleetMetrics(
   flow: Pick<Flow, 'status'>,
   telemetry: Metrics,
-  ofMemory: Readonly<Record<string, number>>,
+  memoryMetrics: Readonly<Record<string, number>>,
   isStoreFailing = false,
 ): Promise<string> {
   // Skip the agents' status while the store is failing, so that the other metrics, which matter most then, are still served.
@@ -25,20 +25,20 @@ export async function metricsOf(
       awaiting_budget: awaitingBudget,
     }).map(([what, value]) => ({ metric: `skein_agent_${what}`, labels: `{agent="${name}"}`, value })),
   );
-  const memory = Object.entries(ofMemory).map(([metric, value]) => ({ metric, labels: '', value }));
-  return exposition([...queues, ...telemetry.read(), ...memory]);
+  const memory = Object.entries(memoryMetrics).map(([metric, value]) => ({ metric, labels: '', value }));
+  return formatPrometheus([...queues, ...telemetry.read(), ...memory]);
 }
 
-export async function readinessOf(flow: Flow, home: string, name: string, isStopping: boolean): Promise<Readiness> {
+export async function fleetReadiness(flow: Flow, home: string, name: string, isStopping: boolean): Promise<Readiness> {
   if (isStopping) return { status: 'not-ready', reasons: ['the fleet is stopping'] };
   const failures = storeFailures(flow.host.alerts);
   if (failures.length > 0) return { status: 'not-ready', reasons: failures };
   try {
     await flow.status();
-    const halts = haltsOf(home, fleetHaltScopes(name));
+    const halts = describeActiveHalts(home, fleetHaltScopes(name));
     if (halts.length > 0) return { status: 'not-ready', reasons: halts };
   } catch (error) {
-    return { status: 'not-ready', reasons: [messageOf(error)] };
+    return { status: 'not-ready', reasons: [errorMessage(error)] };
   }
   const reasons = flow.host.alerts.map(({ rule, detail }) => `${rule}: ${detail}`);
   return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };
@@ -48,7 +48,7 @@ export function storeFailures(alerts: readonly Alert[]): string[] {
   return alerts.flatMap(({ rule, detail }) => (rule === STORE_FAILING ? [`${rule}: ${detail}`] : []));
 }
 
-export function haltsOf(home: string, scopes: readonly string[]): string[] {
+export function describeActiveHalts(home: string, scopes: readonly string[]): string[] {
   const register = new HaltRegister({ path: join(home, 'halt.db') });
   try {
     return register

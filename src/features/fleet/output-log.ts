@@ -1,7 +1,7 @@
 /** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
 import { OverloadedError } from '../../core/kernel/index.ts';
 import type { Flow } from '../flow/index.ts';
-import { CURSOR_ROOM, type CursorMove, MoveCursor } from './core/index.ts';
+import { CURSOR_ACTOR, type CursorMove, MoveCursor } from './core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from './subscriptions.ts';
 
 const WAIT_MS = 1_000;
@@ -18,7 +18,7 @@ export class LocalOutputLog implements OutputLog {
 
   async start(name: string, from: SubscribeOptions['from']): Promise<number> {
     const flow = await this.#flow;
-    const stored = from === undefined ? ((await flow.host.ask(CURSOR_ROOM, name)) as number | null) : null;
+    const stored = from === undefined ? ((await flow.host.ask(CURSOR_ACTOR, name)) as number | null) : null;
     if (stored !== null) return stored;
     const { first, last } = (await flow.status()).outputs;
     const after = from === 'latest' ? last : Math.max(0, first - 1);

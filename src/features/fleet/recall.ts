@@ -76,7 +76,7 @@ export const Learn: Contract<{ author: string; key: string }> = defineContract(
 );
 
 export function memoryMethods(
-  all: RecallStore,
+  rootStore: RecallStore,
   ctx: AgentContext,
   address: string,
   beforeCommit: (task: () => Promise<void>) => void,
@@ -86,13 +86,13 @@ export function memoryMethods(
     ctx.step(
       name,
       async ({ idempotencyKey, signal }) => {
-        const store = all.of?.(address) ?? all;
+        const store = rootStore.of?.(address) ?? rootStore;
         if (store.read(id) === null) await store.catchUp?.(signal);
         const scope = store.read(id)?.scope;
         if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/'))
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
         const isChanged = await store
-          .change(id, revision, { ...callerOf(ctx, address), idempotencyKey, signal })
+          .change(id, revision, { ...callerFromContext(ctx, address), idempotencyKey, signal })
           .catch(markStorage);
         if (isChanged || revision === null) return isChanged;
         throw new NonRetryableError(`there is no memory ${id} to revise`);
@@ -102,14 +102,14 @@ export function memoryMethods(
   return {
     async revise(id, given) {
       const fields = typeof given === 'string' ? { text: given } : given;
-      const { id: _, ...revision } = accepted(memory.ReviseIntent, { ...fields, id }, 'the arguments of revise()');
+      const { id: _, ...revision } = parseArgument(memory.ReviseIntent, { ...fields, id }, 'the arguments of revise()');
       await change('revise', id, revision);
     },
-    forget: async (id) => change('forget', accepted(memory.EraseIntent, { id }, 'the id of forget()').id, null),
+    forget: async (id) => change('forget', parseArgument(memory.EraseIntent, { id }, 'the id of forget()').id, null),
     async recall(query) {
-      const store = all.of?.(address) ?? all;
-      const request = accepted(memory.RecallIntent, query, 'the query of recall()');
-      const ids = await ctx.step('recall', () => store.search(request, callerOf(ctx, address)).catch(markStorage), {
+      const store = rootStore.of?.(address) ?? rootStore;
+      const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
+      const ids = await ctx.step('recall', () => store.search(request, callerFromContext(ctx, address)).catch(markStorage), {
         ledger: true,
       });
       // The step may have run on another node, so this replica may not have the memories yet.
@@ -118,7 +118,7 @@ export function memoryMethods(
       return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
     },
     learn(fact) {
-      const given = accepted(memory.LearnIntent, fact, 'the argument of learn()');
+      const given = parseArgument(memory.LearnIntent, fact, 'the argument of learn()');
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
       // The key is the same in a replay, and different for an attempt that learns something else.
       const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
@@ -126,7 +126,7 @@ export function memoryMethods(
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
       const { user } = ctx.message;
       beforeCommit(() =>
-        (all.of?.(address) ?? all).pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item),
+        (rootStore.of?.(address) ?? rootStore).pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item),
       );
     },
   };
@@ -138,12 +138,12 @@ function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.En
   return record.contested ? { ...record, values: record.values.filter(isFound) } : record;
 }
 
-export function memoryAgent(all: RecallStore): Agent {
+export function memoryAgent(rootStore: RecallStore): Agent {
   return agent(MEMORY_AGENT, { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
-    const store = all.of?.(author) ?? all;
+    const store = rootStore.of?.(author) ?? rootStore;
     await ctx.step(
       'learn',
-      () => store.learn(store.pending.get(key).then(withoutUser), callerOf(ctx, author), ctx.message.time).catch(markStorage),
+      () => store.learn(store.pending.get(key).then(withoutUser), callerFromContext(ctx, author), ctx.message.time).catch(markStorage),
       { ledger: true },
     );
     await ctx.busy(store.pending.remove(key));
@@ -155,7 +155,7 @@ function withoutUser(pending: PendingLearn): memory.LearnRequest {
   return request;
 }
 
-export function callerOf(
+export function callerFromContext(
   { message, idempotencyKey, signal }: Pick<AgentContext, 'message' | 'idempotencyKey' | 'signal'>,
   address: string,
 ): Caller {
@@ -172,6 +172,6 @@ function markStorage(error: unknown): never {
   throw error;
 }
 
-function accepted<T>(contract: Contract<T>, value: unknown, what: string): T {
+function parseArgument<T>(contract: Contract<T>, value: unknown, what: string): T {
   return acceptPayload(typeof value === 'string' ? { text: value } : value, what, contract) as T;
 }

@@ -10,11 +10,11 @@ import {
   type AccessRequest,
   type MessageAccess,
   type SingleRequest,
-  Stop,
+  StopToken,
   type StreamCursor,
   type StreamPage,
 } from '../flow/message-access.ts';
-import { fitting, isPassing, type Outcome } from './partition/requests.ts';
+import { takeBatch, isTransientPartitionError, type Outcome } from './partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 
 const POLL_MS = 1_000;
@@ -25,11 +25,11 @@ type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
 
 type Request = <T>(request: AccessRequest) => Promise<T>;
 
-const SINGLE: readonly SingleRequest[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
+const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
 
 export function remoteAccess(request: Request): MessageAccess {
   const polls = new StreamPolls(request);
-  const single = SINGLE.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
+  const single = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
   return {
     ...(Object.fromEntries(single) as Pick<MessageAccess, SingleRequest>),
     read: (cursor, stop) => polls.read(cursor, stop),
@@ -47,7 +47,7 @@ export class AccessServer {
 
   async answer(request: AccessRequest): Promise<unknown> {
     if (request.method === 'read') return this.#read(request);
-    if (!SINGLE.includes(request.method))
+    if (!FORWARDED_METHODS.includes(request.method))
       throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
     return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
   }
@@ -55,7 +55,7 @@ export class AccessServer {
   /** Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. */
   async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const [stop, timer] = [new Stop(), setTimeout(resolve, POLL_MS)];
+    const [stop, timer] = [new StopToken(), setTimeout(resolve, POLL_MS)];
     const pages: Pages = [];
     this.#polls.get(replaces)?.();
     this.#polls.set(poll, resolve);
@@ -72,14 +72,14 @@ export class AccessServer {
     stop.stop();
     clearTimeout(timer);
     this.#polls.delete(poll);
-    for (const [, page] of pages) if ('error' in page && isPassing(page.error)) throw decodeError(page.error);
-    return fitting(pages);
+    for (const [, page] of pages) if ('error' in page && isTransientPartitionError(page.error)) throw decodeError(page.error);
+    return takeBatch(pages);
   }
 }
 
 interface Read {
   readonly cursor: StreamCursor;
-  readonly stop: Stop;
+  readonly stop: StopToken;
   readonly waiters: Set<() => void>;
   outcome: Outcome<StreamPage> | { readonly thrown: unknown } | null;
 }
@@ -88,13 +88,13 @@ class StreamPolls {
   readonly #request: Request;
   /** The polls in flight, by id, each with the reads that it serves. */
   readonly #polls = new Map<string, readonly Read[]>();
-  #unasked: Read[] = [];
+  #queuedReads: Read[] = [];
 
   constructor(request: Request) {
     this.#request = request;
   }
 
-  async read(cursor: StreamCursor, stop: Stop): Promise<StreamPage | null> {
+  async read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null> {
     const read: Read = { cursor, stop, waiters: new Set(), outcome: null };
     this.#ask(read);
     await stop.wait(read.waiters);
@@ -104,7 +104,7 @@ class StreamPolls {
   }
 
   #ask(read: Read): void {
-    if (this.#unasked.push(read) === 1) setImmediate(() => void this.#poll());
+    if (this.#queuedReads.push(read) === 1) setImmediate(() => void this.#poll());
   }
 
   /**
@@ -113,8 +113,8 @@ class StreamPolls {
    */
   async #poll(): Promise<void> {
     const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;
-    const unasked = this.#unasked.filter(isOpen);
-    this.#unasked = [];
+    const unasked = this.#queuedReads.filter(isOpen);
+    this.#queuedReads = [];
     if (unasked.length === 0) return;
     const [replaces, taken = []] =
       this.#polls.size < POLLS_MAX ? [] : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));

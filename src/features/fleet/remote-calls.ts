@@ -6,7 +6,7 @@ import { type Contract, type DataOf, defineContract, isContract, Type } from '..
 import { CALL_AGENT } from '../flow/core/plan.ts';
 import { agent } from '../flow/open.ts';
 import type { Agent, AgentContext } from '../flow/index.ts';
-import { type Caller, callerOf } from './recall.ts';
+import { type Caller, callerFromContext } from './recall.ts';
 
 /** How long a shard may take to answer. */
 export const REMOTE_CALL_MS: number = 24 * 3_600_000;
@@ -55,7 +55,7 @@ export function callAgent(remote: RemoteCalls): Agent {
   // Allow many attempts, because each restart of the fleet during a call uses one.
   const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: REMOTE_CALL_MS + 60_000, maxAttempts: 100 } as const;
   return agent(CALL_AGENT, options, async ({ caller, type, data }, ctx) => {
-    const { result, by } = await remote.call(type, data, callerOf(ctx, caller));
+    const { result, by } = await remote.call(type, data, callerFromContext(ctx, caller));
     await ctx.step(`call ${type}`, () => ({ by }), { ledger: true });
     return result;
   });

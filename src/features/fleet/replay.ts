@@ -44,13 +44,13 @@ export async function checkFleet(
   definition: FleetDefinition,
   partitions: readonly OpenMessageStore[],
 ): Promise<OpenMessagesChecked> {
-  const unread = new Set<string>();
-  const memoryOf = (agent: string): RecallStore => ({
+  const agentsMissingMemories = new Set<string>();
+  const emptyMemoryFor = (agent: string): RecallStore => ({
     ...NO_MEMORY,
-    read: () => (unread.add(agent), null),
+    read: () => (agentsMissingMemories.add(agent), null),
   });
   const { options, internals } = definition.compose({
-    memory: { ...NO_MEMORY, of: (address) => memoryOf(basename(address)) },
+    memory: { ...NO_MEMORY, of: (address) => emptyMemoryFor(basename(address)) },
     remote: NO_SHARDS,
   });
   const { extendContext, systemOutputs = [] } = internals;
@@ -62,7 +62,7 @@ export async function checkFleet(
     checked.open += open;
     for (const one of failing)
       checked.failing.push(
-        unread.has(one.agent) ? { ...one, error: `${one.error} (checked without its recalled memories)` } : one,
+        agentsMissingMemories.has(one.agent) ? { ...one, error: `${one.error} (checked without its recalled memories)` } : one,
       );
   }
   return checked;

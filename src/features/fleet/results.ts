@@ -8,7 +8,7 @@ import type { Flow } from '../flow/index.ts';
 import type { MessageAccess } from '../flow/message-access.ts';
 import { REQUEST_ENDED } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
-import { fitting, isPassing, type Outcome } from './partition/requests.ts';
+import { takeBatch, isTransientPartitionError, type Outcome } from './partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
 
 const POLL_MS = 1_000;
@@ -21,7 +21,7 @@ type Ended = (readonly [id: string, outcome: Outcome])[];
  * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the argument if there is no such
  * message.
  */
-export async function ownId(access: MessageAccess, id: string): Promise<string> {
+export async function resolveMessageId(access: MessageAccess, id: string): Promise<string> {
   return (await access.parts(id))[0]?.id ?? id;
 }
 
@@ -54,15 +54,15 @@ export async function endedResults(
   } finally {
     stop.abort(REQUEST_ENDED);
   }
-  for (const [, outcome] of ended) if ('error' in outcome && isPassing(outcome.error)) throw decodeError(outcome.error);
-  return fitting(ended);
+  for (const [, outcome] of ended) if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+  return takeBatch(ended);
 }
 
 /** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. */
 export class ResultWaiters {
   readonly #connection: FleetConnection;
   readonly #waiters = new Map<string, Set<PromiseWithResolvers<Outcome | null>>>();
-  readonly #unasked = new Set<string>();
+  readonly #queuedIds = new Set<string>();
   #polls = 0;
 
   constructor(connection: FleetConnection) {
@@ -81,7 +81,7 @@ export class ResultWaiters {
     const timer = setTimeout(giveUp, waitMs);
     signal.addEventListener('abort', giveUp);
     const waiters = this.#waiters.get(id) ?? new Set();
-    if (waiters.size === 0) this.#unasked.add(id);
+    if (waiters.size === 0) this.#queuedIds.add(id);
     this.#waiters.set(id, waiters.add(waiter));
     void this.#poll();
     try {
@@ -90,28 +90,28 @@ export class ResultWaiters {
       clearTimeout(timer);
       signal.removeEventListener('abort', giveUp);
       waiters.delete(waiter);
-      if (waiters.size === 0 && this.#waiters.delete(id)) this.#unasked.delete(id);
+      if (waiters.size === 0 && this.#waiters.delete(id)) this.#queuedIds.delete(id);
     }
   }
 
   async #poll(): Promise<void> {
-    if (this.#polls >= POLLS_MAX || this.#unasked.size === 0) return;
-    const ids = [...this.#unasked].slice(0, IDS_MAX);
-    for (const id of ids) this.#unasked.delete(id);
+    if (this.#polls >= POLLS_MAX || this.#queuedIds.size === 0) return;
+    const ids = [...this.#queuedIds].slice(0, IDS_MAX);
+    for (const id of ids) this.#queuedIds.delete(id);
     this.#polls += 1;
     let ended = new Map<string, Outcome>();
     try {
       ended = new Map(await this.#connection.request<Ended>({ op: 'results', ids, wait: true }));
       for (const id of ids)
         if (ended.has(id)) for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
-        else if (this.#waiters.has(id)) this.#unasked.add(id);
+        else if (this.#waiters.has(id)) this.#queuedIds.add(id);
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
     }
     this.#polls -= 1;
     // If none ended, these messages are slow. They join the next poll instead of starting their own, which keeps polls free for
     // new messages.
-    const areSlow = ended.size === 0 && this.#unasked.size <= ids.length;
+    const areSlow = ended.size === 0 && this.#queuedIds.size <= ids.length;
     if (!areSlow || this.#polls === 0) void this.#poll();
   }
 }

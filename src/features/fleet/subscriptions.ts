@@ -84,7 +84,7 @@ export async function consume(
       for (const { follows, ...output } of page) {
         if (isEnded()) break;
         const before = follows ?? output.number - 1;
-        if (before !== cursor) throw gap(name, cursor + 1, before);
+        if (before !== cursor) throw outputsExpiredError(name, cursor + 1, before);
         if (types?.includes(output.message.type) ?? true) await receive(output);
         cursor = output.number;
       }
@@ -97,7 +97,7 @@ export async function consume(
   }
 }
 
-function gap(name: string, first: number, last: number): SkeinError {
+function outputsExpiredError(name: string, first: number, last: number): SkeinError {
   return new SkeinError(
     'outputs-expired',
     `outputs ${first} to ${last} were deleted by retention before the subscription ${name} consumed them: subscribe from "earliest" to continue without them`,

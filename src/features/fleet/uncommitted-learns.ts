@@ -4,24 +4,24 @@
  * while its handler may still commit, or a committed message refers to its key.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEAD_TABLE, HOST_ROOM } from '../../core/contracts/host.ts';
+import { DEAD_TABLE, HOST_ACTOR } from '../../core/contracts/host.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import { FLOW_ROOM, ITEM_TABLE, PAYLOAD_TABLE } from '../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE } from '../flow/core/index.ts';
 import { MEMORY_AGENT, type PendingLearn, type RecallStore } from './recall.ts';
 
-const SOON_MS = 1000; // the sweep interval while this process has stored requests whose fate is still open
+const SWEEP_MS = 1000; // the sweep interval while this process has stored requests whose fate is still open
 /** The interval of a full sweep, which also covers the requests of earlier processes. */
-const FULL_MS = 60_000;
+const FULL_SWEEP_MS = 60_000;
 const PAGE = 500;
 
-type Place = readonly [room: string, table: string, prefix: string];
-const IN_TRANSIT: Place = [HOST_ROOM, 'outbox', ''];
-const QUEUE: Place = [FLOW_ROOM, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
+type TableRange = readonly [room: string, table: string, prefix: string];
+const IN_TRANSIT: TableRange = [HOST_ACTOR, 'outbox', ''];
+const QUEUE: TableRange = [FLOW_ACTOR, PAYLOAD_TABLE, `${MEMORY_AGENT}/`];
 /**
  * The tables in which a committed message can refer to a request. They are read in this order, so that a message that moves
  * between two reads is found by a later one.
  */
-const PLACES: readonly Place[] = [IN_TRANSIT, QUEUE, [HOST_ROOM, DEAD_TABLE, ''], IN_TRANSIT, QUEUE];
+const REFERRING_TABLES: readonly TableRange[] = [IN_TRANSIT, QUEUE, [HOST_ACTOR, DEAD_TABLE, ''], IN_TRANSIT, QUEUE];
 
 export interface StoredRequest {
   readonly key: string;
@@ -95,7 +95,7 @@ export class SweptRequests {
       const isFull = performance.now() >= fullAt;
       try {
         await this.#sweepOnce(partition, isFull);
-        if (isFull) fullAt = performance.now() + FULL_MS;
+        if (isFull) fullAt = performance.now() + FULL_SWEEP_MS;
       } catch {
         // The next round tries again. Until then, an erasure reports the requests that remain.
       }
@@ -104,7 +104,7 @@ export class SweptRequests {
         this.#onPut = () => put.abort();
         await pause(Math.max(0, fullAt - performance.now()), AbortSignal.any([stopping, put.signal]));
       }
-      await pause(SOON_MS, stopping);
+      await pause(SWEEP_MS, stopping);
     }
   }
 
@@ -117,14 +117,14 @@ export class SweptRequests {
     const all = [...origins];
     for (let at = 0; at < all.length; at += PAGE) {
       const page = all.slice(at, at + PAGE);
-      const open = await host.read(FLOW_ROOM, { table: ITEM_TABLE, keys: page.map(([, { item }]) => item) });
+      const open = await host.read(FLOW_ACTOR, { table: ITEM_TABLE, keys: page.map(([, { item }]) => item) });
       const items = new Set(open.map(({ key }) => key));
       for (const [key, { item }] of page) if (items.has(item)) needed.add(key);
     }
     const ended = all.filter(([key]) => !needed.has(key));
-    const doubtful = listed.filter(({ key }) => !needed.has(key));
-    const committed = doubtful.length === 0 ? needed : await committedKeys(host);
-    const unused = doubtful.filter(({ key }) => !committed.has(key) && this.#origins.get(key) === origins.get(key));
+    const candidates = listed.filter(({ key }) => !needed.has(key));
+    const committed = candidates.length === 0 ? needed : await committedKeys(host);
+    const unused = candidates.filter(({ key }) => !committed.has(key) && this.#origins.get(key) === origins.get(key));
     const discarded = unused.map((one) => this.#store.discard(one));
     await (this.#discarding = Promise.allSettled(discarded));
     await Promise.all(discarded);
@@ -134,9 +134,9 @@ export class SweptRequests {
 
 async function committedKeys(host: SweptPartition['host']): Promise<ReadonlySet<string>> {
   const keys = new Set<string>();
-  for (const [room, table, prefix] of PLACES)
+  for (const [actor, table, prefix] of REFERRING_TABLES)
     for (let after: string | undefined = ''; after !== undefined;) {
-      const page: Awaited<ReturnType<typeof host.read>> = await host.read(room, { table, prefix, after, limit: PAGE });
+      const page: Awaited<ReturnType<typeof host.read>> = await host.read(actor, { table, prefix, after, limit: PAGE });
       for (const { value } of page) for (const [key] of JSON.stringify(value).matchAll(/[0-9a-f]{64}/g)) keys.add(key);
       after = page[PAGE - 1]?.key;
     }

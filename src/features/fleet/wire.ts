@@ -8,7 +8,7 @@ import {
   InvalidDataError,
   InvalidOptionError,
   MessageFailedError,
-  messageOf,
+  errorMessage,
   OverloadedError,
   PAYLOAD_BYTES_MAX,
   PayloadTooLargeError,
@@ -94,7 +94,7 @@ export function encodeError(error: unknown): WireError {
   const { code = 'failed', retryable = false, reason, path } = (error ?? {}) as Partial<WireError>;
   return {
     code,
-    message: messageOf(error),
+    message: errorMessage(error),
     retryable,
     ...(typeof reason === 'string' ? { reason } : {}),
     ...(typeof path === 'string' ? { path } : {}),

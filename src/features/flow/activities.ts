@@ -8,7 +8,7 @@
 import { once } from 'node:events';
 import { host } from '../../core/contracts/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
-import { PassingMap } from '../../core/kernel/index.ts';
+import { HighChurnMap } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
@@ -16,7 +16,7 @@ import type { Agent } from './agent.ts';
 import {
   type AgentPayload,
   type Budget,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type FlowAgent,
   ITEM_TABLE,
   type ItemRecord,
@@ -34,10 +34,10 @@ import {
   type StepEntry,
   TOOL_TYPE,
 } from './core/index.ts';
-import { findAmbiguity, isSystemAgent, offerersOf } from './core/plan.ts';
+import { findAmbiguity, isSystemAgent, offerersByType } from './core/plan.ts';
 import type { StepLink } from './execution.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { runtimeOf } from './run-handler.ts';
+import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { StreamWriters } from './stream-writer.ts';
 import { RunTrace } from './tracing.ts';
@@ -46,7 +46,7 @@ const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
 const KEPT_HANDLERS_MAX = 1_024;
 /** An item becomes a dead letter once the store has rejected this many commits that contained only that item's writes. */
-const REFUSALS_MAX = 2;
+const STORE_REJECTIONS_MAX = 2;
 const ISOLATING_MS = 15_000; // longer than the host keeps committing one input at a time after a rejection
 
 export type FlowActivity = (payload: AgentPayload, io: Pick<RunIo, 'idempotencyKey' | 'signal' | 'renew'>) => Promise<RunOutcome>;
@@ -89,7 +89,7 @@ export class FlowActivities {
   /** By item key: the number of the run that was in flight when the actor was loaded. */
   readonly #inherited = new Map<string, number | undefined>();
   /** By item key: the callback that receives new entries of the item's step log. */
-  readonly #listeners = new PassingMap<string, Listener>();
+  readonly #listeners = new HighChurnMap<string, Listener>();
   /** The keys of the running items that were cancelled. */
   readonly #cancelled = new Set<string>();
   readonly #closers: (() => Promise<void>)[] = [];
@@ -98,19 +98,19 @@ export class FlowActivities {
   /**
    * By item key: step results that the store has not confirmed. A step whose commit failed is stored again instead of run again.
    */
-  readonly #unstored = new PassingMap<string, Map<string, string | null>>();
+  readonly #unstored = new HighChurnMap<string, Map<string, string | null>>();
   /** By item key: the error messages of the commits that the store has rejected. */
-  readonly #refusals = new Map<string, string[]>();
+  readonly #storeRejections = new Map<string, string[]>();
   readonly #writers: StreamWriters;
   /** By item key: the newest run. An older run that has outlived a reload or its timeout may still be executing beside it. */
-  readonly #newest = new PassingMap<string, { isNewest: boolean }>();
+  readonly #newest = new HighChurnMap<string, { isNewest: boolean }>();
   #loads = 0;
   #isolatesUntil = 0;
   #batch: Batch | null = null;
 
   constructor(agents: readonly PlannedAgent[], port: FlowPort, hooks: Hooks) {
     const offered = new Map(agents.flatMap(({ plan }) => plan.offers ?? []).map((one) => [one.type, one]));
-    const offerers = offerersOf(agents.map(({ plan }) => plan));
+    const offerers = offerersByType(agents.map(({ plan }) => plan));
     const hasEncrypted = agents.some(({ plan }) => [...plan.takes, ...plan.says].some((one) => (one.encrypted?.length ?? 0) > 0));
     const services = (plan: FlowAgent): SharedServices => ({
       now: () => port.now(),
@@ -120,7 +120,7 @@ export class FlowActivities {
         (hooks.budget ?? plan.budget ?? plan.perKey?.budget ?? plan.maxCostUsd) !== undefined && !isSystemAgent(plan.name),
       confirmReservation: hooks.confirmReservation?.bind(null, plan),
       reservationOf: (id) =>
-        port.ask(FLOW_ROOM, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
+        port.ask(FLOW_ACTOR, { ask: 'reservation', key: `${plan.name}/${id}` }) as Promise<Reservation | null>,
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
@@ -137,7 +137,7 @@ export class FlowActivities {
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
-      agents.map((agent) => [`flow.${agent.plan.name}`, this.#activityOf(agent, services(agent.plan), hooks.budget)]),
+      agents.map((agent) => [`flow.${agent.plan.name}`, this.#createActivity(agent, services(agent.plan), hooks.budget)]),
     );
   }
 
@@ -149,10 +149,10 @@ export class FlowActivities {
     }
     this.#discardDropped(writes, loaded);
     for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ROOM) continue;
+      if (room !== FLOW_ACTOR) continue;
       if (value === null) {
         if (table !== ITEM_TABLE) continue;
-        for (const map of [this.#kept, this.#unstored, this.#refusals]) map.delete(key);
+        for (const map of [this.#kept, this.#unstored, this.#storeRejections]) map.delete(key);
         this.#writers.close(key);
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
@@ -170,8 +170,8 @@ export class FlowActivities {
   /** Called when the store has rejected a commit. `input` is set if the commit is known to have contained only that input. */
   onRefused(error: Error, input: RefusedInput | null): void {
     this.#isolatesUntil = this.#port.now() + ISOLATING_MS;
-    const key = input !== null && 'key' in input && input.room === FLOW_ROOM ? input.key : undefined;
-    if (key !== undefined) this.#refusals.set(key, [...(this.#refusals.get(key) ?? []), error.message]);
+    const key = input !== null && 'key' in input && input.room === FLOW_ACTOR ? input.key : undefined;
+    if (key !== undefined) this.#storeRejections.set(key, [...(this.#storeRejections.get(key) ?? []), error.message]);
   }
 
   /** Closes the stream writers. Call it when the flow has ended. */
@@ -183,8 +183,8 @@ export class FlowActivities {
     await Promise.allSettled(this.#closers.splice(0).map(async (close) => await close()));
   }
 
-  #activityOf({ plan, run }: PlannedAgent, services: SharedServices, budget: Budget | undefined): FlowActivity {
-    const runtime = runtimeOf(plan, (close) => void this.#closers.push(close), budget);
+  #createActivity({ plan, run }: PlannedAgent, services: SharedServices, budget: Budget | undefined): FlowActivity {
+    const runtime = createAgentRuntime(plan, (close) => void this.#closers.push(close), budget);
     return async (payload, io) => {
       const key = `${plan.name}/${payload.message.id}`;
       // The host restarts an interrupted activity by itself. The actor decides when it is safe to call the handler again.
@@ -194,18 +194,18 @@ export class FlowActivities {
       const release = this.#releases.get(plan.name);
       if (release?.state === 'rolled-back' && release.edition === payload.edition && plan.kind !== 'once')
         throw new ActivityError(`canary version ${release.edition} was rolled back`, { retryable: false });
-      const refusals = this.#refusals.get(key);
-      if (refusals !== undefined && refusals.length >= REFUSALS_MAX) throw refusedBy(refusals.at(-1)!);
+      const refusals = this.#storeRejections.get(key);
+      if (refusals !== undefined && refusals.length >= STORE_REJECTIONS_MAX) throw storeRejectionError(refusals.at(-1)!);
       const kept = this.#kept.get(key);
       let listener = kept?.listener;
       if (listener !== undefined) this.#listeners.set(key, listener);
       this.#kept.delete(key);
       const { traceSource } = this.#port;
       const trace = traceSource === undefined ? null : RunTrace.start(traceSource, plan.name, payload);
-      const [loads, own] = [this.#loads, { isNewest: true }];
+      const [loads, thisRun] = [this.#loads, { isNewest: true }];
       const earlier = this.#newest.get(key);
       if (earlier !== undefined) earlier.isNewest = false;
-      this.#newest.set(key, own);
+      this.#newest.set(key, thisRun);
       const link: StepLink = {
         request: async (request, chars) => {
           const report = { key, run: payload.run!, ...request };
@@ -225,11 +225,11 @@ export class FlowActivities {
       const flow: FlowServices = {
         plan,
         link,
-        writers: { find: () => this.#writers.find(key), open: () => this.#writers.open(key), run: own },
+        writers: { find: () => this.#writers.find(key), open: () => this.#writers.open(key), run: thisRun },
         runtime,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,
-        unstored: this.#unstoredOf(key),
+        unstored: this.#unstoredResults(key),
         suspended: kept?.handler,
         keep: (handler) => this.#keep(key, handler, listener!),
         ...services,
@@ -248,7 +248,7 @@ export class FlowActivities {
         });
         return await running;
       } finally {
-        if (own.isNewest) this.#newest.delete(key);
+        if (thisRun.isNewest) this.#newest.delete(key);
         this.#cancelled.delete(key);
         if (this.#listeners.get(key) === listener) this.#listeners.delete(key);
       }
@@ -261,7 +261,7 @@ export class FlowActivities {
     if (this.#kept.size > KEPT_HANDLERS_MAX) this.#kept.delete(this.#kept.keys().next().value!);
   }
 
-  #unstoredOf(item: string): FlowServices['unstored'] {
+  #unstoredResults(item: string): FlowServices['unstored'] {
     const all = this.#unstored;
     return {
       get: (key) => all.get(item)?.get(key),
@@ -275,16 +275,16 @@ export class FlowActivities {
    * logs.
    */
   #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
-    const isLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ROOM;
+    const isDeadLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ACTOR;
     let gone: string[];
     if (loaded) {
-      const letters = new Set(writes.filter(isLetter).map(({ key }) => key));
-      const retained = writes.filter(({ room, table }) => room === FLOW_ROOM && table === RETAINED_TABLE);
+      const letters = new Set(writes.filter(isDeadLetter).map(({ key }) => key));
+      const retained = writes.filter(({ room, table }) => room === FLOW_ACTOR && table === RETAINED_TABLE);
       gone = retained
         .flatMap(({ value }) => (JSON.parse(value!) as Retained).letter ?? [])
         .filter((id) => !letters.has(`own/${id}`));
     } else
-      gone = writes.filter((write) => write.value === null && isLetter(write)).map(({ key }) => key.slice(key.indexOf('/') + 1));
+      gone = writes.filter((write) => write.value === null && isDeadLetter(write)).map(({ key }) => key.slice(key.indexOf('/') + 1));
     // A failure can be ignored, because the next load finds these dead letters again.
     for (const letter of gone) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
   }
@@ -325,7 +325,7 @@ export class FlowActivities {
  * The error for an item whose writes the store rejects. The store's message may quote the offending data, so it is reduced to
  * printable ASCII, which the dead letter can store.
  */
-function refusedBy(message: string): ActivityError {
+function storeRejectionError(message: string): ActivityError {
   const detail = message.replaceAll(/[^ -~]/g, '?');
   return new ActivityError(`the store refuses a result, the state or an output of this message: ${detail}`, { retryable: false });
 }

@@ -9,7 +9,7 @@ export class Admission {
   /** What is left of the last known capacity, so that most callers need no query. */
   #credit = 0;
   /** The number of sends that were admitted, but may not have reached their queue yet. */
-  #passing = 0;
+  #inFlight = 0;
   #isPolling = false;
   /** Wakes `#poll` early. A duplicate or rejected input frees its capacity without causing a commit. */
   #wake: (() => void) | null = null;
@@ -20,7 +20,7 @@ export class Admission {
   }
 
   /** Calls `send` as soon as there is capacity. */
-  pass<T>(send: () => Promise<T>): Promise<T> {
+  admit<T>(send: () => Promise<T>): Promise<T> {
     if (this.#credit > 0) return this.#enter(send);
     return new Promise((resolve, reject) => {
       this.#waiting.push({ enter: () => resolve(this.#enter(send)), reject });
@@ -35,11 +35,11 @@ export class Admission {
 
   async #enter<T>(send: () => Promise<T>): Promise<T> {
     this.#credit -= 1;
-    this.#passing += 1;
+    this.#inFlight += 1;
     try {
       return await send();
     } finally {
-      this.#passing -= 1;
+      this.#inFlight -= 1;
       this.#wake?.();
     }
   }
@@ -53,9 +53,9 @@ export class Admission {
           this.#wake = resolve;
           void this.#nextCommit().then(resolve);
         });
-        const passing = this.#passing; // read before the query, whose reply waits for a disk write
+        const inFlight = this.#inFlight; // read before the query, whose reply waits for a disk write
         // oxlint-disable-next-line no-await-in-loop -- polling
-        this.#credit = Math.min(CREDIT_MAX, await this.#capacity()) - passing;
+        this.#credit = Math.min(CREDIT_MAX, await this.#capacity()) - inFlight;
         for (const { enter } of this.#waiting.splice(0, Math.max(0, this.#credit))) enter();
         // oxlint-disable-next-line no-await-in-loop -- polling
         if (this.#waiting.length > 0) await changed;

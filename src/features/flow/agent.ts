@@ -21,10 +21,10 @@ import {
   findInvalidBudget,
   type FlowAgent,
   type KeyLimit,
-  type NextEdition,
+  type CanaryPlan,
   type RateLimit,
   type RunOutcome,
-  type Said,
+  type Completed,
 } from './core/index.ts';
 import type { NodeUpkeep } from './meter.ts';
 import { acceptPayload } from './payloads.ts';
@@ -50,7 +50,7 @@ export const SCOPES_MAX = 15; // an activity can have 16 halt scopes, and one of
 
 type Contracts = readonly Contract[];
 /** Widens a literal type: a state that starts as 0 can later hold any number. */
-type Wide<M> = M extends number ? number : M extends string ? string : M extends boolean ? boolean : M;
+type Widened<M> = M extends number ? number : M extends string ? string : M extends boolean ? boolean : M;
 type Returned<I extends Contracts, F extends Contracts> = F extends readonly []
   ? unknown
   : ResultOf<F[number]> | (I extends readonly [] ? never : void);
@@ -58,7 +58,7 @@ type Returned<I extends Contracts, F extends Contracts> = F extends readonly []
 /** The function of an agent with the inputs `I`, the state `M`, the outputs `O` and the offers `F`. */
 export type Handler<I extends Contracts, M = null, O extends Contracts = Contracts, F extends Contracts = readonly []> = (
   data: DataOf<I[number] | F[number]>,
-  ctx: AgentContext<Wide<M>, O[number], MessageOf<I[number] | F[number]>>,
+  ctx: AgentContext<Widened<M>, O[number], MessageOf<I[number] | F[number]>>,
 ) => Returned<I, F> | Promise<Returned<I, F>>;
 
 /** The contracts and limits of an agent. It needs `inputs`, `offers` or both. */
@@ -174,7 +174,7 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   /** Runs the handler once. Only within a flow can it be suspended. Internal. */
   readonly run: {
     (payload: AgentPayload, io: RunIo, flow: FlowServices): Promise<RunOutcome>;
-    (payload: AgentPayload, io: RunIo): Promise<Said>;
+    (payload: AgentPayload, io: RunIo): Promise<Completed>;
   };
 }
 
@@ -190,8 +190,8 @@ const LABEL = /^[A-Za-z0-9][\w./-]{0,127}$/;
 export const someLabels: OptionRule = is.rule(
   `an object of labels such as { region: 'eu' }, whose names and values have at most 128 letters, digits, ".", "/", "-" and "_"`,
   (value) => {
-    const words = typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
-    return words.length > 0 && words.every((one) => typeof one === 'string' && LABEL.test(one));
+    const namesAndValues = typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
+    return namesAndValues.length > 0 && namesAndValues.every((one) => typeof one === 'string' && LABEL.test(one));
   },
 );
 
@@ -342,10 +342,10 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
   if (inputs === undefined && options.offers === undefined)
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that it receives, or give it "offers"`);
   const isAsync = [handler, canary?.handler].some((one) => types.isAsyncFunction(one));
-  const next = canary === undefined ? {} : { next: canaryPlanOf(name, canary) };
+  const next = canary === undefined ? {} : { next: buildCanaryPlan(name, canary) };
   const compensates = [handler, canary?.handler].some((one) => String(one).includes('onAbort'));
-  const plan: FlowAgent = { ...planOf(name, inputs ?? [], options, isAsync), ...next, ...(compensates ? { compensates } : {}) };
-  const problem = findMisfitKey(plan);
+  const plan: FlowAgent = { ...buildAgentPlan(name, inputs ?? [], options, isAsync), ...next, ...(compensates ? { compensates } : {}) };
+  const problem = findInvalidKeyOption(plan);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const initialState = encodeValue(eitherName(owner, options, 'state', 'memory') ?? null, `the initial state of ${owner}`);
   const run = (payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> => {
@@ -357,7 +357,7 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */
-function findMisfitKey({ takes, order, kind, perKey, debounce }: FlowAgent): string | null {
+function findInvalidKeyOption({ takes, order, kind, perKey, debounce }: FlowAgent): string | null {
   const unordered = debounce === undefined || order === 'all' ? undefined : takes.find(({ orderingKey }) => orderingKey === null);
   if (unordered !== undefined) return `"debounce" needs a key: give ${unordered.type} an orderingKey, or the agent order: 'all'`;
   if (perKey === undefined) return null;
@@ -381,7 +381,7 @@ export const anAgent: OptionRule = is.rule('an agent from agent()', (value) => {
   return typeof plan?.name === 'string' && typeof run === 'function';
 });
 
-function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: boolean): FlowAgent {
+function buildAgentPlan(name: string, inputs: Contracts, options: AnyOptions, isAsync: boolean): FlowAgent {
   const owner = `agent ${name}`;
   const {
     order = 'key',
@@ -421,7 +421,7 @@ function planOf(name: string, inputs: Contracts, options: AnyOptions, isAsync: b
  * The stored version id includes a hash of the handler's source, so that a corrected handler gets a new trial after a rollback.
  * `costMax` is in failures per million messages.
  */
-function canaryPlanOf(name: string, canary: Partial<CanaryOptions<unknown>>): NextEdition {
+function buildCanaryPlan(name: string, canary: Partial<CanaryOptions<unknown>>): CanaryPlan {
   const owner = `canary of agent ${name}`;
   const version = eitherName(owner, canary, 'version', 'edition');
   if (version === undefined) throw new InvalidOptionError(`${owner}: "version" is required, such as version: '2'`);

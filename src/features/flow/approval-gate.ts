@@ -8,7 +8,7 @@
 import type { PolicyAction, PolicyGate, SelectiveGate } from '../../core/governance/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import type { Action, Decision, Gate } from '../../core/ports/index.ts';
-import { blobOf } from '../../core/protocol/stored-payload.ts';
+import { referencedBlob } from '../../core/protocol/stored-payload.ts';
 import {
   type ApprovalDecision,
   type ApprovalState,
@@ -18,7 +18,7 @@ import {
   OUTPUT_AGENT,
   TOOL_AGENT,
 } from './core/approvals.ts';
-import { FLOW_ROOM } from './core/plan.ts';
+import { FLOW_ACTOR } from './core/plan.ts';
 import type { FlowMessage } from './core/speech.ts';
 
 const ACTIVITY_PREFIX = 'flow.';
@@ -29,12 +29,12 @@ export class PolicyNames {
   readonly address: string;
   /** The name of the fleet, or null for a plain flow, whose policies use the host's addresses. */
   readonly fleet: string | null;
-  readonly #room: string;
+  readonly #actor: string;
 
   constructor(address: string, fleet: string | null) {
     this.address = address;
     this.fleet = fleet;
-    this.#room = `${address}/${FLOW_ROOM}`;
+    this.#actor = `${address}/${FLOW_ACTOR}`;
   }
 
   /** The principal for everything outside the flow: the sender of inputs and the receiver of outputs. */
@@ -44,14 +44,14 @@ export class PolicyNames {
 
   agent(name: string): string {
     if (name.startsWith(SYSTEM_PREFIX)) return this.outside;
-    return this.fleet === null ? `${this.#room}/${name}` : `agent:${this.fleet}/${name}`;
+    return this.fleet === null ? `${this.#actor}/${name}` : `agent:${this.fleet}/${name}`;
   }
 
   /** The principal that sent a message. A gated message has the flow actor as its source, and `subject` then names the agent. */
   sender(source: string, subject = ''): string {
     if (source === this.address) return this.outside;
-    if (source === this.#room && subject !== '') return this.agent(subject);
-    return source.startsWith(`${this.#room}/`) ? this.agent(source.slice(this.#room.length + 1)) : source;
+    if (source === this.#actor && subject !== '') return this.agent(subject);
+    return source.startsWith(`${this.#actor}/`) ? this.agent(source.slice(this.#actor.length + 1)) : source;
   }
 }
 
@@ -70,7 +70,7 @@ export interface FlowGateOptions {
   readonly findForgery: (decision: ApprovalDecision) => string | null;
 }
 
-interface Start {
+interface StartInput {
   readonly message: FlowMessage;
   readonly approval?: ApprovalState;
 }
@@ -93,9 +93,9 @@ export class FlowGate implements Gate {
   decide(action: Action): Decision {
     const { active, names, types } = this.#options;
     const isStart =
-      action.kind === 'effect' && action.name.startsWith(ACTIVITY_PREFIX) && action.principal === `${names.address}/${FLOW_ROOM}`;
+      action.kind === 'effect' && action.name.startsWith(ACTIVITY_PREFIX) && action.principal === `${names.address}/${FLOW_ACTOR}`;
     const isGated = action.kind === 'message' && types.has(action.name) && action.resource.startsWith(names.address);
-    const decision = isStart ? this.#start(action) : isGated ? this.#gated(action) : active.decide(action);
+    const decision = isStart ? this.#decideStart(action) : isGated ? this.#decideGatedMessage(action) : active.decide(action);
     return this.#suffix === '' ? decision : { ...decision, policy: decision.policy + this.#suffix };
   }
 
@@ -107,7 +107,7 @@ export class FlowGate implements Gate {
     const { names } = this.#options;
     const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
     try {
-      return this.#delivery(request, type, names.agent(agent), names.outside, () => data).some(
+      return this.#decideDelivery(request, type, names.agent(agent), names.outside, () => data).some(
         ({ verdict }) => verdict !== 'allow',
       );
     } catch {
@@ -115,25 +115,25 @@ export class FlowGate implements Gate {
     }
   }
 
-  #start(action: Action): Decision {
+  #decideStart(action: Action): Decision {
     const { active, restriction, names, load } = this.#options;
     const agent = action.name.slice(ACTIVITY_PREFIX.length);
     const isSystem = agent.startsWith(SYSTEM_PREFIX);
     if (isSystem && agent !== OUTPUT_AGENT && agent !== TOOL_AGENT) return active.decide(action);
-    const { message, approval } = action.input as Start;
+    const { message, approval } = action.input as StartInput;
     let loaded: Json | undefined;
-    const data = (): Json => (loaded ??= blobOf(message.data) === null ? message.data : load(message.data));
+    const data = (): Json => (loaded ??= referencedBlob(message.data) === null ? message.data : load(message.data));
     const receiver = names.agent(agent);
     const isRestricted = !isSystem && restriction?.appliesTo(action) === true;
-    const isLoaded = blobOf(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
+    const isLoaded = referencedBlob(message.data) !== null && (isRestricted || !isSelective(active) || active.appliesTo(action));
     const start: PolicyAction = {
       ...action,
-      ...(isLoaded ? { input: { ...(action.input as Start), message: { ...message, data: data() } } } : {}),
+      ...(isLoaded ? { input: { ...(action.input as StartInput), message: { ...message, data: data() } } } : {}),
       ...(names.fleet === null ? {} : { names: { principal: receiver, resource: receiver } }),
     };
     const first = active.decide(start);
-    const others = this.#delivery(action, message.type, names.sender(message.source), receiver, data);
-    if (isRestricted) others.push(restrict(restriction, start));
+    const others = this.#decideDelivery(action, message.type, names.sender(message.source), receiver, data);
+    if (isRestricted) others.push(evaluateRestriction(restriction, start));
     const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
     if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
     const decision = strictest(first, others);
@@ -153,9 +153,9 @@ export class FlowGate implements Gate {
    * Decides on a message with a gated contract. One that needs approval is admitted, and then waits in the queue of each
    * receiver.
    */
-  #gated(action: Action): Decision {
+  #decideGatedMessage(action: Action): Decision {
     const { active, names, outputs, load } = this.#options;
-    const isStored = blobOf(action.input) !== null;
+    const isStored = referencedBlob(action.input) !== null;
     const input = isStored ? load(action.input as Json) : (action.input as Json);
     const sender = names.sender(action.principal, action.subject);
     const first = active.decide({
@@ -166,7 +166,7 @@ export class FlowGate implements Gate {
     const data = (): Json => (first.verdict === 'trim' ? (first.input as Json) : input);
     const decision = strictest(
       first,
-      outputs.has(action.name) ? this.#delivery(action, action.name, sender, names.outside, data) : [],
+      outputs.has(action.name) ? this.#decideDelivery(action, action.name, sender, names.outside, data) : [],
     );
     const { id, policy, reason } = decision;
     if (first.verdict === 'trim' && isStored) return { verdict: 'deny', id, policy, reason: first.reason };
@@ -180,7 +180,7 @@ export class FlowGate implements Gate {
    * Evaluates the delivery of a message. In a plain flow only `@approval` policies apply to deliveries, so that other policies
    * keep their meaning.
    */
-  #delivery(
+  #decideDelivery(
     { id, approvals, at, retried }: Pick<Action, 'id' | 'approvals' | 'at' | 'retried'>,
     type: string,
     principal: string,
@@ -202,7 +202,7 @@ export class FlowGate implements Gate {
     });
     const decisions: Decision[] = [];
     if (isSelective(active) && active.appliesTo(scope)) decisions.push(active.decide(request()));
-    if (restriction?.appliesTo(scope) === true) decisions.push(restrict(restriction, request()));
+    if (restriction?.appliesTo(scope) === true) decisions.push(evaluateRestriction(restriction, request()));
     // A delivery cannot be trimmed, so `trim` becomes `deny`. Only a gated message can be trimmed, and that happens when it is
     // sent.
     return decisions.map((one) =>
@@ -219,7 +219,7 @@ function isSelective(gate: Gate): gate is SelectiveGate {
  * Evaluates the program's own policy. Its decisions are not recorded for `skein policy explain`, so a denial itself says which
  * rule failed and why.
  */
-function restrict(restriction: PolicyGate, action: PolicyAction): Decision {
+function evaluateRestriction(restriction: PolicyGate, action: PolicyAction): Decision {
   const { decision, errors } = restriction.explain(action);
   if (decision.verdict !== 'deny' || errors.length === 0) return decision;
   return { ...decision, policies: errors.map(({ policy, message }) => `${policy} (${message})`) };

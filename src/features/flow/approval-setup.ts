@@ -5,7 +5,7 @@
 import { basename, dirname, join } from 'node:path';
 import { flow } from '../../core/contracts/index.ts';
 import type { PolicyGate } from '../../core/governance/index.ts';
-import { type Json, messageOf } from '../../core/kernel/index.ts';
+import { type Json, errorMessage } from '../../core/kernel/index.ts';
 import type { HostCommands } from '../../platform/host-commands.ts';
 import { CannotStart, type OpenHost } from '../../platform/open-host.ts';
 import { loadRestriction, type Vocabulary } from '../../platform/policy/restriction.ts';
@@ -14,10 +14,10 @@ import type { Contract, Envelope, Refusal } from '../../core/protocol/index.ts';
 import { type Blobs, HaltRecordError } from '../../runtime/embedded/index.ts';
 import { FlowGate, PolicyNames } from './approval-gate.ts';
 import { type Approvers, findForgery, readApprovers } from './approval-signature.ts';
-import { type ApprovalRequest, readFlowApprovals, requestOf, waitingIn } from './approval-store.ts';
+import { type ApprovalRequest, readFlowApprovals, toApprovalRequest, pendingApprovals } from './approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord, TOOL_TYPE } from './core/approvals.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './core/budgets.ts';
-import { FLOW_ROOM } from './core/plan.ts';
+import { FLOW_ACTOR } from './core/plan.ts';
 import { loadPayload, readPayloadSync } from './payloads.ts';
 import { BLOB_CACHE } from '../../runtime/embedded/blobs.ts';
 
@@ -71,8 +71,8 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
   const { address, outputs, onApproval, clusterBlobs } = options;
   const name = options.fleet === true ? options.name.split('/')[0]! : options.name; // a partition is `<fleet>/<number>`
   const names = new PolicyNames(address, options.fleet === true ? name : null);
-  const vocabulary = vocabularyOf(options, names);
-  const restriction = restrictionOf({ ...options, name }, vocabulary);
+  const vocabulary = buildVocabulary(options, names);
+  const restriction = loadOwnPolicy({ ...options, name }, vocabulary);
   const outputTypes = new Set(outputs.map(({ type }) => type));
   /** The undecided requests, by message id. */
   const waiting = new Map<string, ApprovalRecord>();
@@ -94,7 +94,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     readPayloadSync(join(dirname(store()), clusterBlobs === undefined ? 'blobs' : BLOB_CACHE), stored);
   const requestFor = async (record: ApprovalRecord): Promise<ApprovalRequest> => {
     const { data } = record.message;
-    return requestOf(
+    return toApprovalRequest(
       name,
       record,
       clusterBlobs === undefined ? load(data) : await loadPayload(clusterBlobs, data, 'the message'),
@@ -109,7 +109,7 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     if (applied.size > SIGNATURES_KEPT) applied.delete(applied.values().next().value!);
     if (record?.decision !== null) return void waiting.delete(messageId);
     if (!loaded && !waiting.has(messageId))
-      notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${messageOf(error)}`));
+      notify(record).catch((error: unknown) => process.emitWarning(`onApproval failed for ${record.id}: ${errorMessage(error)}`));
     waiting.set(messageId, record);
   };
   return {
@@ -141,20 +141,20 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         if (!flow.ApproveIntent.check(decision)) return { ok: false, detail: flow.ApproveIntent.explain(decision).join('; ') };
         const signed: ApprovalDecision = decision;
         const correlation = waiting.get(signed.message)?.message.correlation;
-        const spoken = { priority: 0, ...(correlation === undefined ? {} : { correlation, causation: correlation }) } as const;
+        const sendOptions = { priority: 0, ...(correlation === undefined ? {} : { correlation, causation: correlation }) } as const;
         try {
-          const { refused } = (await say(flow.ApproveIntent, decision, spoken)) as { readonly refused?: string };
+          const { refused } = (await say(flow.ApproveIntent, decision, sendOptions)) as { readonly refused?: string };
           const isRepeated = clusterBlobs !== undefined && applied.has(signed.signature);
           return refused === undefined || isRepeated ? { ok: true } : { ok: false, detail: refused };
         } catch (error) {
-          return { ok: false, detail: messageOf(error) };
+          return { ok: false, detail: errorMessage(error) };
         }
       },
     }),
     onCommitted(writes, loaded) {
       if (loaded) waiting.clear();
       for (const { room, table, key, value } of writes) {
-        if (room !== FLOW_ROOM) continue;
+        if (room !== FLOW_ACTOR) continue;
         if (table === APPROVAL_TABLE) track(key, value === null ? null : (JSON.parse(value) as ApprovalRecord), loaded);
         else if (table === BUDGET_TABLE && value !== null) accounts.set(key, budgetStatus(JSON.parse(value) as Json));
       }
@@ -170,17 +170,17 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
     holds: (agent, type, data) => (outputTypes.has(type) || type === TOOL_TYPE) && gate?.objectsTo(agent, type, data) === true,
     pending: async () =>
       clusterBlobs === undefined
-        ? waitingIn([readFlowApprovals(store())])
+        ? pendingApprovals([readFlowApprovals(store())])
         : Promise.all([...waiting.values()].toSorted((a, b) => a.at - b.at).map(requestFor)),
   };
 }
 
 /** A gate that evaluates only the fleet's own policy, or null if the fleet has none. */
 export function fleetRestriction(options: ApprovalOptions): PolicyGate | null {
-  return restrictionOf(options, vocabularyOf(options, new PolicyNames(options.address, options.name)));
+  return loadOwnPolicy(options, buildVocabulary(options, new PolicyNames(options.address, options.name)));
 }
 
-function restrictionOf({ name, restriction }: ApprovalOptions, vocabulary: Vocabulary): PolicyGate | null {
+function loadOwnPolicy({ name, restriction }: ApprovalOptions, vocabulary: Vocabulary): PolicyGate | null {
   if (restriction === undefined) return null;
   const loaded = loadRestriction(`fleet ${name}`, restriction, vocabulary);
   if (!loaded.ok) throw new CannotStart(loaded.problem);
@@ -188,7 +188,7 @@ function restrictionOf({ name, restriction }: ApprovalOptions, vocabulary: Vocab
 }
 
 /** The messages and handlers of the flow, against which the program's own policy is validated. */
-function vocabularyOf({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
+function buildVocabulary({ agents: all, inputs, outputs }: ApprovalOptions, names: PolicyNames): Vocabulary {
   const agents = all
     .filter(({ name }) => names.agent(name) !== names.outside)
     .map(({ name, takes, says, offers = [], actions = [] }) => ({
@@ -201,18 +201,18 @@ function vocabularyOf({ agents: all, inputs, outputs }: ApprovalOptions, names: 
   const offered = agents.flatMap(({ offers }) => offers);
   const tools = all.flatMap(({ takes }) => takes.filter(({ type }) => type === TOOL_TYPE));
   // Any agent, and the program itself, can call a contract that is offered.
-  const sides = [...agents, { who: names.outside, takes: [...outputs, ...tools], says: inputs }].map(({ who, takes, says }) => ({
+  const parties = [...agents, { who: names.outside, takes: [...outputs, ...tools], says: inputs }].map(({ who, takes, says }) => ({
     who,
     takes,
     says: [...says, ...offered, ...tools],
   }));
-  const contracts = new Map(sides.flatMap(({ takes, says }) => [...takes, ...says]).map((one) => [one.type, one]));
-  const having = (side: 'takes' | 'says', type: string): string[] =>
-    sides.filter((one) => one[side].some((contract) => contract.type === type)).map(({ who }) => who);
+  const contracts = new Map(parties.flatMap(({ takes, says }) => [...takes, ...says]).map((one) => [one.type, one]));
+  const principalsWith = (side: 'takes' | 'says', type: string): string[] =>
+    parties.filter((one) => one[side].some((contract) => contract.type === type)).map(({ who }) => who);
   return {
     messages: [...contracts].map(([type, contract]) => {
-      const senders = having('says', type);
-      return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: having('takes', type) };
+      const senders = principalsWith('says', type);
+      return { contract, senders: senders.length > 0 ? senders : [names.outside], receivers: principalsWith('takes', type) };
     }),
     handlers: agents.map(({ name, who, takes }) => ({ activity: `flow.${name}`, agent: who, inputs: takes })),
   };

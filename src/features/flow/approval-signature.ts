@@ -5,10 +5,10 @@
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { canonicalJson, hex, utf8 } from '../../core/kernel/index.ts';
-import { type HaltAuthority, HALTS_ONLY, rolesOf } from '../../core/protocol/halt-order.ts';
-import { verifyIn } from '../../core/protocol/keys.ts';
+import { type HaltAuthority, HALTS_ONLY, signerRoles } from '../../core/protocol/halt-order.ts';
+import { verifyInContext } from '../../core/protocol/keys.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
-import { HaltRegister, primitives } from '../../runtime/embedded/halt/register.ts';
+import { HaltRegister, haltCrypto } from '../../runtime/embedded/halt/register.ts';
 import type { ApprovalDecision } from './core/approvals.ts';
 
 export type Approvers = HaltAuthority['signers'];
@@ -24,13 +24,13 @@ export function readApprovers(home: string, own?: Operator, ofCluster = false): 
   });
   try {
     const log = register.read();
-    return approversOf(((ofCluster ? log.cluster : null) ?? log).authority);
+    return approvingSigners(((ofCluster ? log.cluster : null) ?? log).authority);
   } finally {
     register.close();
   }
 }
 
-export function approversOf({ signers }: HaltAuthority): Approvers {
+export function approvingSigners({ signers }: HaltAuthority): Approvers {
   return signers.filter(({ role }) => role !== HALTS_ONLY);
 }
 
@@ -39,13 +39,13 @@ export function approversOf({ signers }: HaltAuthority): Approvers {
  * role, or the login name if the role is the default `operator`.
  */
 export function signDecision(
-  terms: Omit<ApprovalDecision, 'by' | 'publicKey' | 'signature'>,
+  fields: Omit<ApprovalDecision, 'by' | 'publicKey' | 'signature'>,
   operator: Operator,
   role: string,
   person?: string,
 ): ApprovalDecision {
   const signed = {
-    ...terms,
+    ...fields,
     by: `${person ?? (role === 'operator' ? loginName() : role)} (${operator.name})`,
     publicKey: operator.publicKey,
   };
@@ -56,10 +56,10 @@ export function signDecision(
 export function findForgery({ signature, ...signed }: ApprovalDecision, approvers: Approvers | null): string | null {
   const { publicKey } = signed;
   if (
-    !verifyIn('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), primitives)
+    !verifyInContext('approval', utf8(canonicalJson(signed)), Buffer.from(signature, 'hex'), Buffer.from(publicKey, 'hex'), haltCrypto)
   )
     return 'its signature is invalid';
-  const isOperator = approvers === null || rolesOf(approvers, publicKey).length > 0;
+  const isOperator = approvers === null || signerRoles(approvers, publicKey).length > 0;
   return isOperator ? null : `its key ${publicKey.slice(0, 8)} does not belong to an operator`;
 }
 

@@ -8,10 +8,10 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { KeysError } from '../../core/ports/keys.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { rolesOf } from '../../core/protocol/halt-order.ts';
+import { signerRoles } from '../../core/protocol/halt-order.ts';
 import { openOperator, type Operator } from '../../runtime/embedded/halt/operator.ts';
 import { HaltRecordError } from '../../runtime/embedded/halt/register.ts';
-import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
+import { readStoreStatus, readStore } from '../../runtime/embedded/store/reading.ts';
 import { type Approvers, readApprovers, signDecision } from './approval-signature.ts';
 import {
   APPROVAL_TABLE,
@@ -24,7 +24,7 @@ import {
   OUTPUT_AGENT,
   TOOL_AGENT,
 } from './core/approvals.ts';
-import { FLOW_ROOM } from './core/plan.ts';
+import { FLOW_ACTOR } from './core/plan.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { readPayloadSync } from './payloads.ts';
 
@@ -64,17 +64,17 @@ export interface FlowApprovals {
   readonly records: readonly ApprovalRecord[];
   /** Loads a stored payload, including the part that was moved to a blob. Throws `StorageError` if the blob cannot be read. */
   load(stored: Json): Json;
-  deliver(decision: ApprovalDecision): Promise<Outcome<Decided>>;
+  deliver(decision: ApprovalDecision): Promise<Outcome<DeliveredDecision>>;
 }
 
 /** A delivered decision. A running flow applies it at once, and a stopped flow when it next opens. */
-export interface Decided {
+export interface DeliveredDecision {
   readonly by: string;
   readonly applied: 'now' | 'on-next-start';
 }
 
 /** Converts a stored record to its public form. `data` is the message's complete data, including any part in a blob. */
-export function requestOf(name: string, { id, hash, message, agents, reason, at }: ApprovalRecord, data: Json): ApprovalRequest {
+export function toApprovalRequest(name: string, { id, hash, message, agents, reason, at }: ApprovalRecord, data: Json): ApprovalRequest {
   return {
     id,
     fleet: name,
@@ -93,13 +93,13 @@ export function requestOf(name: string, { id, hash, message, agents, reason, at 
 type StoredApprovals = Pick<FlowApprovals, 'name' | 'address' | 'records'> & { readonly store: string };
 
 /** The undecided requests, oldest first. */
-export function waitingIn(flows: readonly (FlowApprovals | StoredApprovals)[]): readonly ApprovalRequest[] {
+export function pendingApprovals(flows: readonly (FlowApprovals | StoredApprovals)[]): readonly ApprovalRequest[] {
   return flows
     .flatMap((flow) =>
       flow.records
         .filter(({ decision }) => decision === null)
         .map((one) =>
-          requestOf(flow.name, one, 'load' in flow ? flow.load(one.message.data) : payloadIn(flow.store, one.message.data)),
+          toApprovalRequest(flow.name, one, 'load' in flow ? flow.load(one.message.data) : readStoredPayload(flow.store, one.message.data)),
         ),
     )
     .toSorted((a, b) => a.requestedAt - b.requestedAt);
@@ -112,8 +112,8 @@ export function readFlowApprovals(store: string): FlowApprovals & StoredApproval
     host,
     records: all,
   } = readStore(store, [
-    [FLOW_ROOM, 'outline'],
-    [FLOW_ROOM, APPROVAL_TABLE],
+    [FLOW_ACTOR, 'outline'],
+    [FLOW_ACTOR, APPROVAL_TABLE],
   ]);
   const outline = all.find(({ table }) => table === 'outline');
   const name = outline === undefined ? host : (JSON.parse(outline.value) as { readonly name: string }).name;
@@ -123,12 +123,12 @@ export function readFlowApprovals(store: string): FlowApprovals & StoredApproval
     address: `host:${realm}/${host}`,
     store,
     records,
-    load: (stored) => payloadIn(store, stored),
+    load: (stored) => readStoredPayload(store, stored),
     deliver: (decision) => deliver(store, decision, BUSY_ATTEMPTS),
   };
 }
 
-function payloadIn(store: string, stored: Json): Json {
+function readStoredPayload(store: string, stored: Json): Json {
   return readPayloadSync(join(dirname(store), 'blobs'), stored);
 }
 
@@ -145,7 +145,7 @@ export function readApprovals(home: string): {
   for (const host of existsSync(directory) ? readdirSync(directory) : []) {
     const store = join(directory, host, 'store.db');
     try {
-      if (existsSync(store) && lookAtStore(store)?.realm === FLOW_REALM) flows.push(readFlowApprovals(store));
+      if (existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM) flows.push(readFlowApprovals(store));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       unreadable.push(error.message);
@@ -162,7 +162,7 @@ export interface DecisionOptions {
   readonly person?: string;
 }
 
-export type Decider = (flow: FlowApprovals, record: ApprovalRecord) => Promise<Outcome<Decided>>;
+export type Decider = (flow: FlowApprovals, record: ApprovalRecord) => Promise<Outcome<DeliveredDecision>>;
 
 /** Signs and delivers one decision. */
 export async function decideApproval(
@@ -170,11 +170,11 @@ export async function decideApproval(
   id: string,
   decision: ApprovalDecision['decision'],
   options: DecisionOptions = {},
-): Promise<Outcome<Decided>> {
+): Promise<Outcome<DeliveredDecision>> {
   const { flows, unreadable } = readApprovals(home);
   const found = findApproval(flows, id, unreadable);
   if (!found.ok) return found;
-  const decider = openDecider(() => signersOf(home), decision, options);
+  const decider = openDecider(() => openSigners(home), decision, options);
   return decider.ok ? decider.value(found.value.flow, found.value.record) : decider;
 }
 
@@ -200,7 +200,7 @@ export interface Signers {
 }
 
 /** Opens the signers of a state directory. Throws `KeysError` or `HaltRecordError`. */
-export function signersOf(home: string): Signers {
+export function openSigners(home: string): Signers {
   const own = openOperator(join(home, 'operator.seed'));
   return { own, approvers: readApprovers(home, own) };
 }
@@ -217,7 +217,7 @@ export function openDecider(
   try {
     const { own, approvers } = signers();
     const operator = key === null ? own : openOperator(key);
-    const [role] = rolesOf(approvers, operator.publicKey);
+    const [role] = signerRoles(approvers, operator.publicKey);
     if (role === undefined) {
       const roles = [...new Set(approvers.map((one) => one.role))].join(', ');
       return refuse(
@@ -232,8 +232,8 @@ export function openDecider(
       const hash = messageHash(flow.address, message);
       if (approvalId(hash) !== id)
         return refuse('refused', `the message of ${id} was changed in the store`, [], 'skein verify --all');
-      const terms = { message: message.id, hash, decision, comment, at: Date.now() };
-      return flow.deliver(signDecision(terms, operator, role, person));
+      const fields = { message: message.id, hash, decision, comment, at: Date.now() };
+      return flow.deliver(signDecision(fields, operator, role, person));
     };
     return { ok: true, value: decider };
   } catch (error) {
@@ -243,7 +243,7 @@ export function openDecider(
 }
 
 /** Sends a decision to the running flow, or writes it to the store if the flow is stopped. */
-async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<Decided>> {
+async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: number): Promise<Outcome<DeliveredDecision>> {
   const { by } = decision;
   const answer = await askHost(store, { verb: 'approval', decision: { ...decision } });
   if (typeof answer !== 'string')
@@ -252,7 +252,7 @@ async function deliver(store: string, decision: ApprovalDecision, attemptsLeft: 
   try {
     await changeStored(store, (records) => {
       const stored = records.find(
-        ({ room, table, key }) => room === FLOW_ROOM && table === APPROVAL_TABLE && key === decision.message,
+        ({ room, table, key }) => room === FLOW_ACTOR && table === APPROVAL_TABLE && key === decision.message,
       );
       const record = stored === undefined ? undefined : (JSON.parse(stored.value) as ApprovalRecord);
       // The flow may have stored this very decision and exited before it replied.

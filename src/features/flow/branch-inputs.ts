@@ -13,8 +13,8 @@
 import { inspect, types } from 'node:util';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { type Captured, capturedValues } from './captured-values.ts';
-import type { Logged, StepLog } from './core/index.ts';
-import type { Started } from './execution-types.ts';
+import type { LoggedOperation, StepLog } from './core/index.ts';
+import type { StartedOperation } from './execution-types.ts';
 
 /** A stored hash consists of a hash of the variable's name followed by a hash of its value. These are their lengths. */
 const HASH_CHARS = { name: 4, value: 12 } as const;
@@ -25,7 +25,7 @@ const NODES_MAX = 10_000;
 export type Swap = { readonly variable: string } | 'hidden';
 
 interface Use {
-  readonly started: Started;
+  readonly started: StartedOperation;
   readonly subject: unknown;
   /** The variable name for each hash of the operation's values. */
   readonly names: ReadonlyMap<string, string>;
@@ -35,9 +35,9 @@ export class BranchInputs {
   readonly #log: StepLog;
   readonly #salt: string;
   /** The operations that earlier runs announced, and that this run has not started yet. */
-  readonly #unclaimed = new Set<Logged>();
+  readonly #unclaimed = new Set<LoggedOperation>();
   /** By hash: the operation that used the value in earlier runs, or null if several branches did. */
-  readonly #holders = new Map<string, Logged | null>();
+  readonly #holders = new Map<string, LoggedOperation | null>();
   /** By hash: the operation that no longer uses the value (`#lost`), and the operation that newly uses it (`#gained`). */
   readonly #lost = new Map<string, Use>();
   readonly #gained = new Map<string, Use>();
@@ -58,7 +58,7 @@ export class BranchInputs {
     for (const logged of log.operations.values()) {
       if (logged.inputs !== undefined) this.#unclaimed.add(logged);
       for (const hash of logged.inputs ?? []) {
-        const [holder, variable] = [this.#holders.get(hash), variableOf(logged, hash)];
+        const [holder, variable] = [this.#holders.get(hash), variableKey(logged, hash)];
         this.#holders.set(hash, holder === undefined || holder?.branch === logged.branch ? logged : null);
         if (this.#missing.get(variable)?.push(hash) === undefined) this.#missing.set(variable, [hash]);
       }
@@ -74,12 +74,12 @@ export class BranchInputs {
    * Compares the values that an operation uses with those of earlier runs, and sets `inputs` if the operation is new. `subject`
    * is the function of a step, or the data of a call. Returns null if no swap is found.
    */
-  check(started: Started, subject: unknown): Swap | null {
+  check(started: StartedOperation, subject: unknown): Swap | null {
     const logged = this.#log.operations.get(started.at);
     const stored = logged?.branch === started.branch ? logged?.inputs : undefined;
     if (logged !== undefined) this.#unclaimed.delete(logged);
     const names = new Map<string, string>();
-    const captured = valuesOf(subject);
+    const captured = usedValues(subject);
     for (const [name, value] of captured.values) {
       // Skip booleans: flags such as `exists` legitimately move between branches.
       if (value != null && typeof value !== 'boolean') names.set(this.#hash(name, value), name);
@@ -103,8 +103,8 @@ export class BranchInputs {
       if (from === undefined || to === undefined || from.started.branch === to.started.branch) continue;
       // A variable that both branches share, such as a counter, has the same value for both when it is read now. That is no swap.
       const name = to.names.get(hash)!;
-      if (Object.is(valuesOf(from.subject).values.get(name), valuesOf(to.subject).values.get(name))) continue;
-      this.#moved.set(variableOf(this.#log.operations.get(from.started.at)!, hash), name);
+      if (Object.is(usedValues(from.subject).values.get(name), usedValues(to.subject).values.get(name))) continue;
+      this.#moved.set(variableKey(this.#log.operations.get(from.started.at)!, hash), name);
     }
     for (const [variable, name] of this.#moved) {
       const missing = this.#missing.get(variable) ?? [];
@@ -118,7 +118,7 @@ export class BranchInputs {
   }
 
   /** Like `check`, for an operation that is about to start while some announced operations have not been started again. */
-  checkUnclaimed({ at, branch, name, inputs = [] }: Started): Swap | null {
+  checkUnclaimed({ at, branch, name, inputs = [] }: StartedOperation): Swap | null {
     if (this.#unclaimed.size === 0) return null;
     for (const variable of this.#moved.values()) return { variable };
     for (const [hash, { started, names }] of this.#gained) {
@@ -126,7 +126,7 @@ export class BranchInputs {
       if (started.at === at && holder != null && holder.branch !== branch && this.#unclaimed.has(holder))
         return { variable: names.get(hash)! };
     }
-    const isAlike = (other: Logged): boolean =>
+    const isAlike = (other: LoggedOperation): boolean =>
       other.name === name && other.branch !== branch && other.inputs!.every((hash) => inputs.includes(hash));
     return this.#partial.has(at) && [...this.#unclaimed].some(isAlike) ? 'hidden' : null;
   }
@@ -157,12 +157,12 @@ function describeValue(value: unknown, seen: Set<unknown>): string {
   return `{${fields.map(([key, field]) => `${key}:${describeValue(field.value, seen)}`).join()}}`;
 }
 
-function variableOf({ name }: Logged, hash: string): string {
+function variableKey({ name }: LoggedOperation, hash: string): string {
   return hash.slice(0, HASH_CHARS.name) + name;
 }
 
 /** The values that an operation uses. `subject` is the function of a step, or the data of a call. */
-function valuesOf(subject: unknown): Captured {
+function usedValues(subject: unknown): Captured {
   if (typeof subject === 'function') return capturedValues(subject);
   const fields = typeof subject === 'object' && subject !== null && !Array.isArray(subject) ? Object.entries(subject) : [];
   return { values: new Map([['data', subject], ...fields.slice(0, FIELDS_MAX)]), isPartial: false };

@@ -48,7 +48,7 @@ export function isBuiltIn(site: NodeJS.CallSite): boolean {
 }
 
 /** A string that identifies the frame's function by its place in the source. */
-export function functionOf(site: NodeJS.CallSite): string {
+export function functionLocation(site: NodeJS.CallSite): string {
   return `${site.getEnclosingLineNumber()}:${site.getEnclosingColumnNumber()}:${site.getFileName()}`;
 }
 

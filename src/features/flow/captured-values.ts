@@ -5,7 +5,7 @@
 import type { Runtime, Session } from 'node:inspector';
 import { types } from 'node:util';
 import { runInThisContext } from 'node:vm';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 
 const VALUES_MAX = 64;
 const NESTING_MAX = 2;
@@ -40,15 +40,15 @@ export function capturedValues(
   captured: Captured = { values: new Map(), isPartial: false },
   path: readonly string[] = [],
 ): Captured {
-  const { scopes, bound, receiver } = internalsOf(fn);
+  const { scopes, bound, receiver } = inspectFunction(fn);
   const text = Function.prototype.toString.call(fn);
-  const words = new Set(text.match(IDENTIFIER));
+  const identifiers = new Set(text.match(IDENTIFIER));
   const variables = new Map<string, unknown>();
   const found = Array.from(bound, (value, index): [string, unknown] => [`argument ${index + 1}`, value]);
   if (receiver !== undefined) found.push(['this', receiver]);
   const whole = new Set([...found.map(([name]) => name), ...Array.from(text.matchAll(WHOLE), ([, name]) => name)]);
   const searched = Array.from(scopes).filter(({ description }) => !description.startsWith('Global'));
-  for (const name of words) {
+  for (const name of identifiers) {
     try {
       const scope = searched.find(({ object }) => Object.hasOwn(object, name));
       if (scope === undefined) continue;
@@ -61,9 +61,9 @@ export function capturedValues(
     }
   }
   for (const [, name, key] of text.matchAll(LOOKUP))
-    if (variables.has(key!)) found.push([`${name}[${key}]`, entryOf(variables.get(name!), variables.get(key!))]);
-  const named = found.flatMap(([name, value]) => fieldsOf(name, value, words));
-  const others = found.flatMap(([name, value]) => (whole.has(name) ? fieldsOf(name, value, null) : []));
+    if (variables.has(key!)) found.push([`${name}[${key}]`, readEntry(variables.get(name!), variables.get(key!))]);
+  const named = found.flatMap(([name, value]) => readFields(name, value, identifiers));
+  const others = found.flatMap(([name, value]) => (whole.has(name) ? readFields(name, value, null) : []));
   const { values } = captured;
   const add = (list: readonly [string, unknown][]): void => {
     for (const [name, value] of list)
@@ -74,12 +74,12 @@ export function capturedValues(
     if (typeof value === 'function' && path.length < NESTING_MAX && values.size < VALUES_MAX)
       capturedValues(value, captured, [...path, name]);
   add(others);
-  captured.isPartial ||= words.has('this') && (path.length === 0 || !('prototype' in fn));
+  captured.isPartial ||= identifiers.has('this') && (path.length === 0 || !('prototype' in fn));
   return captured;
 }
 
 /** Looks up `key` in an object or a `Map` without running a getter or a proxy trap. */
-function entryOf(value: unknown, key: unknown): unknown {
+function readEntry(value: unknown, key: unknown): unknown {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return undefined;
   if (types.isMap(value)) return Map.prototype.get.call(value, key);
   return typeof key === 'string' || typeof key === 'number' ? Object.getOwnPropertyDescriptor(value, key)?.value : undefined;
@@ -89,7 +89,7 @@ function entryOf(value: unknown, key: unknown): unknown {
  * The data fields of `value` with these keys, as `[path, value]` pairs. Null `keys` selects all fields, unless the value is a
  * list.
  */
-function fieldsOf(name: string, value: unknown, keys: Iterable<string> | null): [string, unknown][] {
+function readFields(name: string, value: unknown, keys: Iterable<string> | null): [string, unknown][] {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return [];
   const isList = Array.isArray(value) || ArrayBuffer.isView(value);
   return [...(keys ?? (isList ? [] : Object.keys(value).slice(0, VALUES_MAX)))].flatMap((key): [string, unknown][] => {
@@ -98,7 +98,7 @@ function fieldsOf(name: string, value: unknown, keys: Iterable<string> | null): 
   });
 }
 
-function internalsOf(fn: Function): {
+function inspectFunction(fn: Function): {
   readonly scopes: ArrayLike<Scope>;
   readonly bound: ArrayLike<unknown>;
   readonly receiver?: unknown;
@@ -136,7 +136,7 @@ function connect(): Connection | null {
     return { session, boxId: post(session, 'Runtime.evaluate', { expression: name }).result.objectId! };
   } catch (error) {
     process.emitWarning(
-      `parallel steps follow I/O outside a step, and without Node's inspector a later run cannot check that each has the same item (${messageOf(error)}); move that I/O into steps`,
+      `parallel steps follow I/O outside a step, and without Node's inspector a later run cannot check that each has the same item (${errorMessage(error)}); move that I/O into steps`,
       'SkeinWarning',
     );
     return null;

@@ -19,17 +19,17 @@ import {
 } from '../../core/kernel/index.ts';
 import {
   InvalidOptionError,
-  messageOf,
+  errorMessage,
   type OptionRule,
   OverloadedError,
-  PassingMap,
+  HighChurnMap,
   SkeinError,
 } from '../../core/kernel/index.ts';
 import { packTrace, type RecordWrite, type TraceContext } from '../../core/ports/index.ts';
-import { aContract, blobOf, type Contract, isContract } from '../../core/protocol/index.ts';
+import { aContract, referencedBlob, type Contract, isContract } from '../../core/protocol/index.ts';
 import { Admission } from './admission.ts';
 import {
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type ApprovalDecision,
   type FlowPlan,
   type FlowQuestion,
@@ -39,14 +39,14 @@ import {
   outputKey,
   RESULT_TABLE,
   type ResultRecord,
-  type SaidOutside,
-  sessionOf,
+  type NumberedOutput,
+  personSession,
   type StreamTotals,
-  subjectWith,
+  encodeInputOptions,
 } from './core/index.ts';
 import { ADDRESSED_PREFIX } from './core/plan.ts';
-import { answerIn, isReceiptForOther } from './core/receipt.ts';
-import { namesSignal } from './core/waits.ts';
+import { receiptAnswer, isReceiptForOther } from './core/receipt.ts';
+import { matchesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt, RetryOptions } from './flow.ts';
 import { warnOfConflict } from './key-conflict.ts';
@@ -56,7 +56,7 @@ import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { acceptSendOptions, aMessageId, idOfName, type SendOptions } from './send-options.ts';
+import { acceptSendOptions, aMessageId, deriveMessageId, type SendOptions } from './send-options.ts';
 import { StreamTails } from './stream-tails.ts';
 import { traceSend } from './tracing.ts';
 import { decodeValue, encodeValue } from './values.ts';
@@ -87,7 +87,7 @@ export interface Input extends TraceContext {
 }
 
 /** The contracts that may be sent to a flow, by type. */
-export function inputsOf({ takes, agents }: FlowPlan): ReadonlyMap<string, Contract> {
+export function inputContracts({ takes, agents }: FlowPlan): ReadonlyMap<string, Contract> {
   return new Map([...takes, ...agents.flatMap(({ offers = [] }) => offers)].map((one) => [one.type, one]));
 }
 
@@ -96,26 +96,26 @@ export function acceptInput(
   inputs: ReadonlyMap<string, Contract>,
   given: Contract,
   data: unknown,
-  how: string | SendOptions | undefined,
+  keyOrOptions: string | SendOptions | undefined,
   id: Id,
   isTraced = true,
 ): [Contract, Input] {
   checkArgument('send', 'contract', given, aContract);
-  const { key, trace, options } = acceptSendOptions(how, isTraced);
+  const { key, trace, options } = acceptSendOptions(keyOrOptions, isTraced);
   const { type } = given;
   // A gated contract is passed through, so that the host can reject it with the reason that its policy gate gives.
-  const contract = given.risk === 'gated' ? given : inputFor(inputs, type);
+  const contract = given.risk === 'gated' ? given : requireInputContract(inputs, type);
   const value = acceptPayload(data, type, contract);
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
   const name = options?.name;
-  const idempotencyKey = boundedKey(key ?? (field === undefined ? (keyOfName(name) ?? id) : `${type}/${JSON.stringify(field)}`));
+  const idempotencyKey = boundedKey(key ?? (field === undefined ? (idempotencyKeyForName(name) ?? id) : `${type}/${JSON.stringify(field)}`));
   const plain = { type, value, id, idempotencyKey, ...trace };
-  const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : idOfName(name) };
-  return [contract, typeof how === 'object' && how.person !== undefined ? { ...input, person: how.person } : input];
+  const input = options === undefined ? plain : { ...plain, options, id: name === undefined ? id : deriveMessageId(name) };
+  return [contract, typeof keyOrOptions === 'object' && keyOrOptions.person !== undefined ? { ...input, person: keyOrOptions.person } : input];
 }
 
 /** The idempotency key of a message with a chosen id, unless its contract names a field for that. */
-export function keyOfName(name: string | undefined): string | undefined {
+export function idempotencyKeyForName(name: string | undefined): string | undefined {
   return name === undefined ? undefined : `id/${name}`;
 }
 
@@ -137,7 +137,7 @@ export class FlowClient {
     parts: (id) =>
       this.guard(async () => {
         const parts = isId(id) ? await readParts(this.#port, id) : [];
-        return parts.length > 0 ? parts : readParts(this.#port, idOfName(id));
+        return parts.length > 0 ? parts : readParts(this.#port, deriveMessageId(id));
       }),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
@@ -149,16 +149,16 @@ export class FlowClient {
   /** The contracts that may be sent, by type. */
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #signalContracts: ReadonlyMap<string, Contract>;
-  readonly #onOutput: ((output: SaidOutside) => void) | undefined;
+  readonly #onOutput: ((output: NumberedOutput) => void) | undefined;
   readonly #admission: Admission;
   /** The `reject` function of each pending call. */
-  readonly #pending = new PassingMap<(error: Error) => void, true>();
+  readonly #pending = new HighChurnMap<(error: Error) => void, true>();
   /** The callers that wait for a result, by the id of the input. */
-  readonly #waiters = new PassingMap<string, Set<Waiter>>();
+  readonly #waiters = new HighChurnMap<string, Set<Waiter>>();
   #nextCommit: PromiseWithResolvers<void> | null = null;
   /** These keep sends and outputs in order while one of them is writing or reading a blob. */
-  readonly #sends = new Sequence();
-  readonly #outputs = new Sequence();
+  readonly #sends = new SerialQueue();
+  readonly #outputs = new SerialQueue();
   #isStopping = false;
   #end: Error | null = null;
 
@@ -166,11 +166,11 @@ export class FlowClient {
     port: FlowPort,
     plan: FlowPlan,
     signalContracts: ReadonlyMap<string, Contract>,
-    onOutput: ((output: SaidOutside) => void) | undefined,
+    onOutput: ((output: NumberedOutput) => void) | undefined,
   ) {
     this.#port = port;
     this.#tails = new StreamTails(port);
-    this.#inputs = inputsOf(plan);
+    this.#inputs = inputContracts(plan);
     this.#signalContracts = signalContracts;
     this.#onOutput = onOutput;
     this.#admission = new Admission(
@@ -180,18 +180,18 @@ export class FlowClient {
   }
 
   /** Sends an input. `causation` is the id of the message in another host that requested it. */
-  send(contract: Contract, data: unknown, how?: string | SendOptions, causation: Id | null = null): Promise<Receipt> {
-    return this.guard(() => this.#send(contract, data, how, this.#port.newId(), causation));
+  send(contract: Contract, data: unknown, keyOrOptions?: string | SendOptions, causation: Id | null = null): Promise<Receipt> {
+    return this.guard(() => this.#send(contract, data, keyOrOptions, this.#port.newId(), causation));
   }
 
-  call(contract: Contract, data: unknown, how?: string | SendOptions): Promise<unknown> {
+  call(contract: Contract, data: unknown, keyOrOptions?: string | SendOptions): Promise<unknown> {
     return this.guard(async () => {
       const id = this.#port.newId();
       const { last, stop } = this.#watch(id);
       try {
-        const { id: first } = await this.#send(contract, data, how, id, null);
+        const { id: first } = await this.#send(contract, data, keyOrOptions, id, null);
         const record = first === id ? await last : null;
-        return await (record === null ? this.result(first) : this.#valueOf(id, record));
+        return await (record === null ? this.result(first) : this.#loadResult(id, record));
       } finally {
         stop();
       }
@@ -200,7 +200,7 @@ export class FlowClient {
 
   /** Sends an input that `acceptInput` has validated in another process. */
   submit(input: Input): Promise<Receipt> {
-    return this.guard(async () => this.#submit(inputFor(this.#inputs, input.type), input, input.causation ?? null));
+    return this.guard(async () => this.#submit(requireInputContract(this.#inputs, input.type), input, input.causation ?? null));
   }
 
   /**
@@ -208,7 +208,7 @@ export class FlowClient {
    * result from the store.
    */
   result(given: string, signal?: AbortSignal, sent?: Promise<unknown>): Promise<unknown> {
-    return this.#addressing('result', given, async (id) => {
+    return this.#withResolvedId('result', given, async (id) => {
       const { last, stop } = this.#watch(id);
       signal?.addEventListener('abort', stop);
       try {
@@ -217,7 +217,7 @@ export class FlowClient {
         const record = await last;
         signal?.throwIfAborted();
         // A reload may have ended the watch before the input was stored.
-        return await (record === null && sent !== undefined ? this.result(id, signal) : this.#valueOf(id, record));
+        return await (record === null && sent !== undefined ? this.result(id, signal) : this.#loadResult(id, record));
       } finally {
         signal?.removeEventListener('abort', stop);
         stop();
@@ -226,7 +226,7 @@ export class FlowClient {
   }
 
   isPending(given: string): Promise<boolean> {
-    return this.#addressing('isPending', given, (id) => this.#isPending(id));
+    return this.#withResolvedId('isPending', given, (id) => this.#isPending(id));
   }
 
   /** Like `isPending`, but does not resolve a chosen id. */
@@ -235,24 +235,24 @@ export class FlowClient {
   }
 
   signal(given: string, signal: Contract | string, data: unknown = true, key?: string, person?: string): Promise<boolean> {
-    return this.#addressing('signal', given, async (id) => {
+    return this.#withResolvedId('signal', given, async (id) => {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'signal', name, aName);
       checkArgument('signal', 'key', key, is.optional(is.string));
-      const spoken = { ...controlOnce(key === undefined ? key : boundedKey(`${id}/${key}`)), session: sessionOf(person) };
+      const sendOptions = { ...controlOptions(key === undefined ? key : boundedKey(`${id}/${key}`)), session: personSession(person) };
       const what = `the signal ${name}`;
       const named = isContract(signal)
         ? [signal]
-        : [...this.#signalContracts.values()].filter(({ type }) => namesSignal(name, type));
+        : [...this.#signalContracts.values()].filter(({ type }) => matchesSignal(name, type));
       const value = encodeValue(named.length === 1 ? acceptPayload(data, what, named[0]) : data, what);
       const stored =
         staysInline(value) && this.#sends.isIdle
           ? value
           : await this.#sends.add(() => storePayload(this.#port.blobs, value, what));
-      const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, spoken)) as string;
+      const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, sendOptions)) as string;
       if (isReceiptForOther(receipt, name, stored))
         process.emitWarning(`${what} for ${id} was ignored: a different signal has its idempotency key`, 'SkeinWarning');
-      const outcome = answerIn(receipt);
+      const outcome = receiptAnswer(receipt);
       if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
       return outcome === 'taken';
     });
@@ -260,15 +260,15 @@ export class FlowClient {
 
   /** Cancels a message. A repeated idempotency `key` gets the reply of the first request. */
   cancel(given: string, key?: string, person?: string): Promise<boolean> {
-    return this.#addressing('cancel', given, async (id) => {
-      const spoken = { ...controlOnce(key === undefined ? key : `${id}/${key}`), session: sessionOf(person) };
-      return (await this.#port.say(contracts.CancelIntent, { id }, spoken)) !== 0;
+    return this.#withResolvedId('cancel', given, async (id) => {
+      const sendOptions = { ...controlOptions(key === undefined ? key : `${id}/${key}`), session: personSession(person) };
+      return (await this.#port.say(contracts.CancelIntent, { id }, sendOptions)) !== 0;
     });
   }
 
   /** Counts work that was done outside a handler against the budgets. A repeated idempotency `key` is not charged again. */
   charge(charge: Charge, key: string): Promise<unknown> {
-    return this.guard(() => this.#port.say(ChargeIntent, charge, controlOnce(key)));
+    return this.guard(() => this.#port.say(ChargeIntent, charge, controlOptions(key)));
   }
 
   settled(): Promise<void> {
@@ -287,22 +287,22 @@ export class FlowClient {
     return this.guard(async () => structuredClone((await this.#ask({ ask: 'status' })) as FlowStatus));
   }
 
-  outputs(after = 0, limit: number = OUTPUTS_LIMIT): Promise<readonly SaidOutside[]> {
+  outputs(after = 0, limit: number = OUTPUTS_LIMIT): Promise<readonly NumberedOutput[]> {
     return this.guard(async () => {
       checkArgument('outputs', 'after', after, is.number(-Infinity));
       checkArgument('outputs', 'limit', limit, is.integer(1, 1_000));
       const key = outputKey(Math.min(OUTPUT_NUMBER_MAX, Math.max(0, Math.floor(after))));
-      const records = await this.#port.read(FLOW_ROOM, { table: OUTPUT_TABLE, prefix: '', after: key, limit });
-      const outputs: SaidOutside[] = [];
+      const records = await this.#port.read(FLOW_ACTOR, { table: OUTPUT_TABLE, prefix: '', after: key, limit });
+      const outputs: NumberedOutput[] = [];
       // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
-      for (const { value } of records) outputs.push(await this.#loadOutput(value as unknown as SaidOutside));
+      for (const { value } of records) outputs.push(await this.#loadOutput(value as unknown as NumberedOutput));
       return outputs;
     });
   }
 
   deadLetters(): Promise<readonly own.DeadLetter[]> {
     return this.guard(async () => {
-      const answer = await this.#port.ask(own.HOST_ROOM, { kind: 'dead-letters', after: null });
+      const answer = await this.#port.ask(own.HOST_ACTOR, { kind: 'dead-letters', after: null });
       return structuredClone((answer as { readonly letters: readonly own.DeadLetter[] }).letters);
     });
   }
@@ -311,8 +311,8 @@ export class FlowClient {
     return this.guard(async () => {
       checkArgument('retry', 'letter', letter, is.text);
       const from = acceptRetryOptions(options);
-      if (from === undefined) await this.#port.say(own.RetryDead, { key: letter }, controlOnce(key));
-      else await this.#port.say(own.RestartDead, { key: letter, from }, controlOnce(key));
+      if (from === undefined) await this.#port.say(own.RetryDead, { key: letter }, controlOptions(key));
+      else await this.#port.say(own.RestartDead, { key: letter, from }, controlOptions(key));
     });
   }
 
@@ -331,7 +331,7 @@ export class FlowClient {
   /** Rejects further inputs and starts no more handlers. */
   stop(): Promise<void> {
     this.#isStopping = true;
-    this.#admission.reject(closing());
+    this.#admission.reject(closingError());
     return this.guard(async () => void (await this.#port.say(contracts.StopIntent, {}, CONTROL)));
   }
 
@@ -376,7 +376,7 @@ export class FlowClient {
     // Record version 1 kept outputs in the table `said`. The first commit migrates them, and they must not be delivered again.
     let moved: Set<string> | null = null;
     for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ROOM) continue;
+      if (room !== FLOW_ACTOR) continue;
       if (table === 'said') (moved ??= new Set()).add(key);
       if (value === null) continue;
       if (table === OUTPUT_TABLE && moved?.has(key) !== true) this.#deliver(value);
@@ -391,21 +391,21 @@ export class FlowClient {
   /**
    * Resolves `given`, which may be a chosen id, and calls `use` with the message's own id. `owner` names the method in errors.
    */
-  #addressing<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
+  #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
     return this.guard(async () => {
       checkArgument(owner, 'id', given, aMessageId);
-      if (!isId(given)) return use(idOfName(given));
+      if (!isId(given)) return use(deriveMessageId(given));
       const resolve = async (name: string): Promise<string | null> =>
-        (await readParts(this.#port, idOfName(name)))[0]?.id ?? null;
+        (await readParts(this.#port, deriveMessageId(name)))[0]?.id ?? null;
       return withMessageId(given, resolve, use);
     });
   }
 
   async #decide(decision: ApprovalDecision, correlation: Id): Promise<void> {
-    const spoken = { ...controlOnce(decision.signature), correlation, causation: correlation };
-    const answer = await this.#port.say(contracts.ApproveIntent, decision, spoken).catch((error: unknown) => {
+    const sendOptions = { ...controlOptions(decision.signature), correlation, causation: correlation };
+    const answer = await this.#port.say(contracts.ApproveIntent, decision, sendOptions).catch((error: unknown) => {
       const { reason, code } = error as { readonly reason?: string; readonly code?: string };
-      throw (reason ?? code) === 'bad-signature' ? new SkeinError('denied', messageOf(error), { cause: error }) : error;
+      throw (reason ?? code) === 'bad-signature' ? new SkeinError('denied', errorMessage(error), { cause: error }) : error;
     });
     const { refused } = answer as { readonly refused?: string };
     if (refused !== undefined) throw new SkeinError('not-found', refused);
@@ -414,12 +414,12 @@ export class FlowClient {
   async #send(
     given: Contract,
     data: unknown,
-    how: string | SendOptions | undefined,
+    keyOrOptions: string | SendOptions | undefined,
     id: Id,
     causation: Id | null,
   ): Promise<Receipt> {
-    if (this.#isStopping) throw closing();
-    const [contract, input] = acceptInput(this.#inputs, given, data, how, id, this.#port.traceSource !== undefined);
+    if (this.#isStopping) throw closingError();
+    const [contract, input] = acceptInput(this.#inputs, given, data, keyOrOptions, id, this.#port.traceSource !== undefined);
     const receipt = await this.#submit(contract, input, causation);
     if (receipt.conflict === true) warnOfConflict(contract.type, receipt.id);
     return receipt;
@@ -431,27 +431,27 @@ export class FlowClient {
 
   async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
     const { type, value, id, idempotencyKey, to, options } = input;
-    const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : subjectWith(options);
+    const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
     // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is known.
     const known = options?.name === undefined ? null : readParts(this.#port, id);
     known?.catch(noop);
-    const spoken = { id, idempotencyKey, causation, traceparent, subject, session: sessionOf(input.person) };
+    const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
     const isPlain = staysInline(value, contract) && this.#sends.isIdle && known === null;
     const prepare = (): Promise<[Json, MessagePart[] | null]> =>
       Promise.all([storePayload(this.#port.blobs, value, type, contract), known]);
     const [stored, parts] = isPlain ? [value, null] : await this.#sends.add(prepare);
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
-    if (this.#isStopping) throw closing();
-    const answer = await this.#admission.pass(() =>
+    if (this.#isStopping) throw closingError();
+    const answer = await this.#admission.admit(() =>
       contract.durability === 'durable'
-        ? this.#port.say(contract, stored, spoken)
-        : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, spoken),
+        ? this.#port.say(contract, stored, sendOptions)
+        : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
     );
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
-    const first = answerIn(answer) as Id;
+    const first = receiptAnswer(answer) as Id;
     if ((first === id && known === null) || !isReceiptForOther(answer, type, stored)) return { id: first };
     return { id: first, conflict: true };
   }
@@ -479,7 +479,7 @@ export class FlowClient {
    * The result of an input that several agents may have handled. The result of the agent that offers the contract wins. Without
    * one, any failure wins, and otherwise the first value that is not null.
    */
-  async #valueOf(id: string, last: ResultRecord | null): Promise<Json> {
+  async #loadResult(id: string, last: ResultRecord | null): Promise<Json> {
     const records =
       last?.isOnly === true
         ? [last]
@@ -501,16 +501,16 @@ export class FlowClient {
   #deliver(text: string): void {
     const onOutput = this.#onOutput;
     if (onOutput === undefined) return;
-    const output = JSON.parse(text) as SaidOutside;
-    if (this.#outputs.isIdle && blobOf(output.message.data) === null) return onOutput(output);
+    const output = JSON.parse(text) as NumberedOutput;
+    if (this.#outputs.isIdle && referencedBlob(output.message.data) === null) return onOutput(output);
     this.#outputs
       .add(async () => onOutput(await this.#loadOutput(output)))
-      .catch((error: unknown) => process.emitWarning(`onOutput was not called: ${messageOf(error)}`, 'SkeinWarning'));
+      .catch((error: unknown) => process.emitWarning(`onOutput was not called: ${errorMessage(error)}`, 'SkeinWarning'));
   }
 
-  async #loadOutput(output: SaidOutside): Promise<SaidOutside> {
+  async #loadOutput(output: NumberedOutput): Promise<NumberedOutput> {
     const { number, message } = output;
-    if (blobOf(message.data) === null) return output;
+    if (referencedBlob(message.data) === null) return output;
     return { number, message: { ...message, data: await loadPayload(this.#port.blobs, message.data, `output ${number}`) } };
   }
 
@@ -530,12 +530,12 @@ export class FlowClient {
   }
 
   #ask(question: FlowQuestion): Promise<unknown> {
-    return this.#port.ask(FLOW_ROOM, question);
+    return this.#port.ask(FLOW_ACTOR, question);
   }
 }
 
 /** Runs tasks one after the other. */
-class Sequence {
+class SerialQueue {
   #last: Promise<unknown> = Promise.resolve();
   #open = 0;
 
@@ -552,7 +552,7 @@ class Sequence {
   }
 }
 
-export function inputFor(inputs: ReadonlyMap<string, Contract>, type: string): Contract {
+export function requireInputContract(inputs: ReadonlyMap<string, Contract>, type: string): Contract {
   const contract = inputs.get(type);
   if (contract !== undefined) return contract;
   const known = [...inputs.keys()].filter((one) => !one.startsWith('skein.'));
@@ -560,12 +560,12 @@ export function inputFor(inputs: ReadonlyMap<string, Contract>, type: string): C
 }
 
 /** The send options for a control message, which is deduplicated if it has an idempotency key. */
-function controlOnce(key: string | undefined): typeof CONTROL & { readonly idempotencyKey?: string } {
+function controlOptions(key: string | undefined): typeof CONTROL & { readonly idempotencyKey?: string } {
   return key === undefined ? CONTROL : { ...CONTROL, idempotencyKey: key };
 }
 
 function noop(): void {}
 
-function closing(): ClosedError {
+function closingError(): ClosedError {
   return new ClosedError('the flow is closing and accepts no more inputs');
 }

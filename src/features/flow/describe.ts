@@ -2,10 +2,10 @@
  * Builds the parts of a flow that do not depend on where it runs: its validated plan, its actor, and a function that connects its
  * handlers and callers to a host. An embedded flow, a cluster partition and a simulation all start from this description.
  */
-import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../core/kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../../core/kernel/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
 import { CannotStart } from '../../platform/open-host.ts';
-import type { RecordWrite, Room } from '../../core/ports/index.ts';
+import type { RecordWrite, Actor } from '../../core/ports/index.ts';
 import { aContract, type Contract, isHaltScope } from '../../core/protocol/index.ts';
 import { FlowActivities, type FlowActivity, type PlannedAgent } from './activities.ts';
 import { aBudget, agent, anAgent, SCOPES_MAX } from './agent.ts';
@@ -14,19 +14,19 @@ import { FlowClient } from './client.ts';
 import {
   type Budget,
   EVENT_TABLE,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type FlowAgent,
   type FlowEvent,
   type FlowPlan,
-  FlowRoom,
-  type FlowRoomOptions,
+  FlowActor,
+  type FlowActorOptions,
   isSystemAgent,
-  misfits,
+  findPlanProblems,
   OUTPUT_AGENT,
   type PartitionOptions,
   WHOLE,
 } from './core/index.ts';
-import { findAmbiguity, offerersOf } from './core/plan.ts';
+import { findAmbiguity, offerersByType } from './core/plan.ts';
 import type { FlowDefinition } from './flow.ts';
 import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
@@ -50,7 +50,7 @@ export interface FlowInternals {
   /** The machine's clock. A simulation has none. */
   readonly wallClock?: (() => number) | undefined;
   /** In a cluster: whether the reservations of all nodes fit under this budget of an agent, or of the whole flow. */
-  readonly confirmReservation?: ((who: string, limit: Budget) => Promise<boolean>) | undefined;
+  readonly confirmReservation?: ((agentName: string, limit: Budget) => Promise<boolean>) | undefined;
   /**
    * In a cluster: whether this node still holds the partition. Checked before a handler or an operation starts. Once it is false,
    * nothing more is committed.
@@ -62,7 +62,7 @@ export interface FlowInternals {
 
 export interface FlowDescription {
   readonly plan: FlowPlan;
-  readonly rooms: readonly (() => Room)[];
+  readonly rooms: readonly (() => Actor)[];
   /** The concurrency of each activity. */
   readonly atOnce: Readonly<Record<string, number>>;
   /** Call once for each process that opens the flow. `holds` says whether an emitted output needs approval. */
@@ -125,8 +125,8 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     throw new InvalidOptionError(`${owner}: "inputs" is required; list the contracts that send() accepts`);
   const agents = planAgents(options);
   const plan: FlowPlan = { agents: agents.map((one) => one.plan), takes: [...(takes ?? [])], says: [...says] };
-  const problems = [...misfits(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
-  if (fleet === undefined) problems.push(...[...offerersOf(plan.agents)].flatMap((offer) => findAmbiguity(...offer) ?? []));
+  const problems = [...findPlanProblems(options.agents.length === 0 ? { ...plan, agents: [] } : plan)];
+  if (fleet === undefined) problems.push(...[...offerersByType(plan.agents)].flatMap((offer) => findAmbiguity(...offer) ?? []));
   if (problems.length > 0)
     throw new CannotStart({
       kind: 'usage',
@@ -135,7 +135,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
       next: 'list each contract in the outputs of its producer and the inputs of its consumer',
     });
   let hasLoaded = false;
-  const room: FlowRoomOptions = {
+  const actorOptions: FlowActorOptions = {
     ...plan,
     title: name,
     address,
@@ -151,13 +151,13 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     isReloading: () => hasLoaded,
   };
   const confirm = options.confirmReservation;
-  const confirmReservation = async ({ name: who, budget: limit }: FlowAgent): Promise<boolean> => {
-    const answers = await Promise.all([limit && confirm!(who, limit), budget && confirm!(WHOLE, budget)]);
+  const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent): Promise<boolean> => {
+    const answers = await Promise.all([limit && confirm!(agentName, limit), budget && confirm!(WHOLE, budget)]);
     return !answers.includes(false);
   };
   return {
     plan,
-    rooms: [() => new FlowRoom(room)],
+    rooms: [() => new FlowActor(actorOptions)],
     atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
     connect(port, holds) {
       hasLoaded = false;
@@ -180,7 +180,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           client.onCommitted(writes, loaded);
           if (report === undefined) return;
           for (const { room: actor, table, value } of writes)
-            if (actor === FLOW_ROOM && table === EVENT_TABLE) report(JSON.parse(value!));
+            if (actor === FLOW_ACTOR && table === EVENT_TABLE) report(JSON.parse(value!));
         },
         onRefused: (error, input) => activities.onRefused(error, input),
         end(error) {
@@ -196,7 +196,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
 /** Wraps a user's callback so that its errors become process warnings instead of reaching the host that calls it. */
 export function guarded<T>(what: string, callback: ((value: T) => unknown) | undefined): ((value: T) => void) | undefined {
   if (callback === undefined) return undefined;
-  const warn = (error: unknown): void => process.emitWarning(`${what} threw: ${messageOf(error)}`, 'SkeinWarning');
+  const warn = (error: unknown): void => process.emitWarning(`${what} threw: ${errorMessage(error)}`, 'SkeinWarning');
   return (value) => {
     try {
       const returned = callback(value);

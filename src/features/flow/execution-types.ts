@@ -3,7 +3,7 @@
  * implements the handler's operations: steps, sleeps, signal waits and calls.
  */
 import type { Json } from '../../core/kernel/index.ts';
-import type { Ending, Logged, Operation } from './core/index.ts';
+import type { Ending, LoggedOperation, Operation } from './core/index.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
 export type Pause = (ms: number, callback: () => void) => () => void;
@@ -24,18 +24,18 @@ export interface ExecutionOptions {
  * Converts the stored ending of an operation into the value that the handler receives. It may throw, or return a promise. Only an
  * error that was stored in the ending is passed to the handler.
  */
-export type Decode = (ending: Ending, parts: readonly Json[]) => unknown;
+export type DecodeEnding = (ending: Ending, parts: readonly Json[]) => unknown;
 
 /** Starts an operation. `logged` is what the step log has from an earlier start of it. */
-export type Begin = (operation: Operation, logged: Logged | undefined) => Promise<void>;
+export type BeginOperation = (operation: Operation, logged: LoggedOperation | undefined) => Promise<void>;
 
 /**
  * An operation that the handler has started in this run. `isUncertain` means that only its name distinguishes it from parallel
  * operations.
  */
-export interface Started extends Operation {
-  readonly begin: Begin;
-  readonly decode: Decode;
+export interface StartedOperation extends Operation {
+  readonly begin: BeginOperation;
+  readonly decode: DecodeEnding;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
   /** A `dormant` wait has lost a race and given its signal back. It starts again if it is awaited again. */

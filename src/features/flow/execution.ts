@@ -11,19 +11,19 @@ import { BranchInputs, type Swap } from './branch-inputs.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
 import {
   COMPENSATIONS,
-  type Ended,
+  type EndedEntry,
   isNumbered,
   type Operation,
   type OperationKind,
-  operationOf,
+  operationIdentity,
   type StepEntry,
   StepLog,
   type StepRequest,
   type Suspended,
 } from './core/index.ts';
-import type { Begin, Decode, ExecutionOptions, Started } from './execution-types.ts';
+import type { BeginOperation, DecodeEnding, ExecutionOptions, StartedOperation } from './execution-types.ts';
 import { asFinal } from './failures.ts';
-import { OperationOrder, type Placed } from './operation-order.ts';
+import { OperationOrder, type PlacedOperation } from './operation-order.ts';
 import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
 import { WaitPromise } from './wait-promise.ts';
@@ -33,7 +33,7 @@ const AUDITED_WAITS_MAX = 8;
  * How long a stored result is held back while other parts of the handler may still be in I/O outside steps: waiting for the
  * operation of an earlier result to start, or for a second operation with the same name.
  */
-const PATIENCE_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
+const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
 
 /** The connection between a run and the flow actor. */
 export interface StepLink {
@@ -53,7 +53,7 @@ export interface StepLink {
 export type RunEnd =
   | { readonly is: 'returned'; readonly value: unknown }
   /** `failed` is the step or call whose failure the handler did not deal with. */
-  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: Ended | undefined; readonly isMismatch?: true }
+  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
   | { readonly is: 'lost'; readonly error: unknown }
   | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
 
@@ -66,8 +66,8 @@ const NO_PARTS: readonly Json[] = [];
 export class Execution {
   readonly log: StepLog = new StepLog();
   /** The operations of this run by position, in the order in which they were started. */
-  readonly started: Map<number, Started> = new Map();
-  lastStarted: Started | undefined;
+  readonly started: Map<number, StartedOperation> = new Map();
+  lastStarted: StartedOperation | undefined;
   /** Whether the handler itself has returned or thrown. */
   hasSettled = false;
   /**
@@ -81,11 +81,11 @@ export class Execution {
   readonly #options: ExecutionOptions;
   #link: StepLink;
   #signal: AbortSignal;
-  readonly #awaited = new Set<Started>();
+  readonly #awaited = new Set<StartedOperation>();
   /** Operations that wait for their next attempt or for a budget. */
-  readonly #paused = new Set<Started>();
+  readonly #paused = new Set<StartedOperation>();
   /** The failed steps and calls after which the handler has started nothing. */
-  #lastFailures: Ended[] = [];
+  #lastFailures: EndedEntry[] = [];
   /** Set by `replay`: the handler's operations then return only stored results, and start nothing. */
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
   readonly #order = new OperationOrder(this.log, this.started);
@@ -93,15 +93,15 @@ export class Execution {
   /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
   #inputs: BranchInputs | undefined;
   /** New steps and calls that must wait until all stored ones have been checked for swapped inputs. */
-  readonly #heldBack: Started[] = [];
+  readonly #heldBack: StartedOperation[] = [];
   /** For each reason to hold back results: a function that cancels its timer, or null once the timer has expired. */
-  readonly #patience = new Map<keyof typeof PATIENCE_MS, (() => void) | null>();
+  readonly #holdBackTimers = new Map<keyof typeof HOLD_BACK_MS, (() => void) | null>();
   /** The open operations that only their name identifies. */
-  readonly #unlabelled = new Set<Started>();
+  readonly #unlabelled = new Set<StartedOperation>();
   #open = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
   #busy = 0;
-  #unanswered = 0;
+  #pendingRequests = 0;
   #isDelivering = false;
   #isTickPending = false;
   #end: RunEnd | null = null;
@@ -182,7 +182,7 @@ export class Execution {
   /** Continues a suspended handler in a new run. Never rejects. */
   resume(link: StepLink, signal: AbortSignal): Promise<RunEnd> {
     [this.#link, this.#signal, this.#end] = [link, signal, null];
-    this.#signals.graph.turn(this.#signals.graph.isComplete);
+    this.#signals.graph.setRecording(this.#signals.graph.isComplete);
     return new Promise((resolve) => {
       this.#finish = resolve;
       signal.addEventListener('abort', this.#abort, { once: true });
@@ -222,8 +222,8 @@ export class Execution {
   start(
     kind: OperationKind,
     name: string,
-    begin: Begin,
-    decode: Decode,
+    begin: BeginOperation,
+    decode: DecodeEnding,
     subject?: unknown,
     branch: string | null = currentBranch(),
     compensation?: number,
@@ -234,23 +234,23 @@ export class Execution {
   }
 
   #start(
-    { kind, name, begin, decode }: Pick<Started, 'kind' | 'name' | 'begin' | 'decode'>,
+    { kind, name, begin, decode }: Pick<StartedOperation, 'kind' | 'name' | 'begin' | 'decode'>,
     subject: unknown,
     branch: string | null,
     compensation: number | undefined,
-  ): Started {
+  ): StartedOperation {
     const isReplayed = this.#replay !== null && compensation === undefined;
-    const placed: Placed =
+    const placed: PlacedOperation =
       compensation === undefined
         ? this.#order.place(kind, name, branch)
         : { at: compensation, kind, name, isAfterIo: false, isUncertain: false };
     const { at, isAfterIo, isUncertain } = placed;
     const logged = this.log.operations.get(at);
     const isStored = logged?.state === 'ended';
-    let [resolve, reject]: Started['resolve'][] = [];
+    let [resolve, reject]: StartedOperation['resolve'][] = [];
     const promise = new (kind === 'step' ? Promise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
     promise.catch(ignore); // an operation that the handler never awaits must not end the process
-    const started: Started = {
+    const started: StartedOperation = {
       at,
       kind,
       name,
@@ -272,7 +272,7 @@ export class Execution {
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#open += 1;
     if (this.#signal.aborted) this.#abort();
-    if (this.#link.isHeld?.() === false) this.#lose(new Error('the host has reloaded, or its lease has ended'));
+    if (this.#link.isHeld?.() === false) this.#endAsLost(new Error('the host has reloaded, or its lease has ended'));
     if (this.#end !== null) {
       this.isSpoiled = true;
       return started;
@@ -286,9 +286,9 @@ export class Execution {
       this.#failIfSwapped(started, this.#inputs.check(started, subject));
       if (this.isOver) return started;
     }
-    if (logged !== undefined) this.#renewPatience();
+    if (logged !== undefined) this.#restartHoldBackTimer();
     if (logged === undefined || logged.state === 'void') this.#begin(started);
-    else if (logged.kind !== kind || logged.name !== name) this.#mismatch(logged, `starts ${describe(started)}`);
+    else if (logged.kind !== kind || logged.name !== name) this.#mismatch(logged, `starts ${describeOperation(started)}`);
     else if (logged.state === 'dormant') this.#makeDormant(started);
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
     if (logged !== undefined || isReplayed) this.#scheduleTick();
@@ -309,15 +309,15 @@ export class Execution {
   /** Sends a request to the actor, and keeps the run from ending meanwhile. Resolves with whether the request became durable. */
   send(request: StepRequest, chars = 0): Promise<boolean> {
     const answered = (isDurable: boolean): boolean => {
-      this.#unanswered -= 1;
+      this.#pendingRequests -= 1;
       this.#changed();
       return isDurable;
     };
-    this.#unanswered += 1;
+    this.#pendingRequests += 1;
     return unrecorded(() => this.#link.request(request, chars)).then(
       () => answered(true),
       (error: unknown) => {
-        this.#lose(error);
+        this.#endAsLost(error);
         return answered(false);
       },
     );
@@ -329,7 +329,7 @@ export class Execution {
     const end: RunEnd = {
       is: 'threw',
       error: asFinal(error as Error),
-      failed: failed && { ...operationOf(failed), is: 'ended' },
+      failed: failed && { ...operationIdentity(failed), is: 'ended' },
     };
     // Replace an ordinary failure that is not reported yet. Otherwise a retry would repeat a step that has already run.
     if (this.#finish !== null && this.#end?.is === 'threw') this.#end = end;
@@ -342,14 +342,14 @@ export class Execution {
   }
 
   /** Returns false, and fails the run, if a stored result may belong to another open operation of the same name. */
-  #isDistinct(started: Started, isAfterIo: boolean): boolean {
+  #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
     if (started.kind === 'sleep' || (started.branch !== undefined && !isNumbered(started))) return true;
     if (isAfterIo)
       for (const other of this.#unlabelled) {
-        const isNamesake = other.kind === started.kind && other.name === started.name;
-        if (!isNamesake || !(other.isUncertain || started.isUncertain) || !(other.isStored || started.isStored)) continue;
+        const hasSameName = other.kind === started.kind && other.name === started.name;
+        if (!hasSameName || !(other.isUncertain || started.isUncertain) || !(other.isStored || started.isStored)) continue;
         const error = new NonDeterminismError(
-          `NonDeterminismError: ${describe(started)} is started in parallel after I/O outside a step, so its stored results cannot be told apart; give each its own name or move that I/O into a step, and start the dead letter again`,
+          `NonDeterminismError: ${describeOperation(started)} is started in parallel after I/O outside a step, so its stored results cannot be told apart; give each its own name or move that I/O into a step, and start the dead letter again`,
         );
         this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
         return false;
@@ -363,43 +363,43 @@ export class Execution {
    * a queue take the same items only if they get their results in the stored order. A result that only a name identifies waits in
    * case a second operation with that name starts.
    */
-  #holdsBack({ at, kind, branch }: Ended, started: Started | undefined): boolean {
+  #holdsBack({ at, kind, branch }: EndedEntry, started: StartedOperation | undefined): boolean {
     const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
     if (!isHeld || kind === 'sleep') return false;
-    return this.#isPatient(started === undefined ? 'forEarlierResult' : 'forNamesake');
+    return this.#isStillWaiting(started === undefined ? 'forEarlierResult' : 'forNamesake');
   }
 
-  #isPatient(reason: keyof typeof PATIENCE_MS): boolean {
+  #isStillWaiting(reason: keyof typeof HOLD_BACK_MS): boolean {
     const giveUp = (): void => {
-      this.#patience.set(reason, null);
+      this.#holdBackTimers.set(reason, null);
       this.#scheduleTick();
     };
-    if (!this.#patience.has(reason)) this.#patience.set(reason, this.#options.pause(PATIENCE_MS[reason], giveUp));
-    return this.#patience.get(reason) !== null;
+    if (!this.#holdBackTimers.has(reason)) this.#holdBackTimers.set(reason, this.#options.pause(HOLD_BACK_MS[reason], giveUp));
+    return this.#holdBackTimers.get(reason) !== null;
   }
 
-  #renewPatience(): void {
-    const cancel = this.#patience.get('forEarlierResult');
+  #restartHoldBackTimer(): void {
+    const cancel = this.#holdBackTimers.get('forEarlierResult');
     if (cancel == null) return;
     cancel();
-    this.#patience.delete('forEarlierResult');
+    this.#holdBackTimers.delete('forEarlierResult');
   }
 
-  #begin(started: Started): void {
+  #begin(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
     if (kind !== 'sleep' && kind !== 'signal' && at < COMPENSATIONS && this.#inputs?.isIncomplete === true) {
-      if (this.#isPatient('forEarlierResult')) return void this.#heldBack.push(started);
+      if (this.#isStillWaiting('forEarlierResult')) return void this.#heldBack.push(started);
       this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
       if (this.isOver) return;
     }
-    const restarts = kind === 'signal' ? this.#signals.passOn(started.name) : null;
+    const restarts = kind === 'signal' ? this.#signals.reclaimSpares(started.name) : null;
     const logged = this.log.operations.get(at);
     const own = logged?.kind === kind && logged.name === started.name ? logged : undefined;
-    const begin = (): Promise<void> => started.begin(operationOf(started), own);
+    const begin = (): Promise<void> => started.begin(operationIdentity(started), own);
     started.inputs = undefined;
     if (inputs !== undefined) {
-      const announced = this.send({ do: 'announce', ...operationOf(started), inputs });
+      const announced = this.send({ do: 'announce', ...operationIdentity(started), inputs });
       this.hold(announced.then(() => (this.isOver ? undefined : begin()))).catch(this.fail);
     } else if (restarts !== 'before') this.hold(begin()).catch(this.fail);
     if (restarts !== null) this.#restart(started);
@@ -408,10 +408,10 @@ export class Execution {
   /** Runs the handler again from the top, so that it no longer sees a signal that was taken back from one of its waits. */
   #restart(wait: Operation): void {
     this.isSpoiled = true;
-    this.#stop({ is: 'suspended', outcome: { waiting: [operationOf(wait)], seen: -1 } });
+    this.#stop({ is: 'suspended', outcome: { waiting: [operationIdentity(wait)], seen: -1 } });
   }
 
-  #makeDormant(started: Started | undefined): void {
+  #makeDormant(started: StartedOperation | undefined): void {
     if (started === undefined || started.state === 'ended') return;
     started.state = 'dormant';
     this.#awaited.delete(started);
@@ -422,19 +422,19 @@ export class Execution {
    * Fails the run if parallel branches have swapped their inputs. This is not reported as a mismatch, because a plain retry of a
    * mismatched dead letter restarts it, which would repeat the finished steps.
    */
-  #failIfSwapped(started: Started, swap: Swap | null): void {
+  #failIfSwapped(started: StartedOperation, swap: Swap | null): void {
     if (swap === null) return;
     const problem =
       swap === 'hidden'
         ? 'now starts in another order, and no local variable shows which item each branch has, so stored results could be swapped; name each step by its item'
         : `one branch now has the ${JSON.stringify(swap.variable)} that another had in an earlier run, so stored results would be swapped; take each item from its queue before that I/O`;
     const error = new NonDeterminismError(
-      `NonDeterminismError: ${describe(started)} ran in parallel after I/O outside a step, and ${problem}, or move the I/O into a step`,
+      `NonDeterminismError: ${describeOperation(started)} ran in parallel after I/O outside a step, and ${problem}, or move the I/O into a step`,
     );
     this.#stop({ is: 'threw', error: asFinal(error) });
   }
 
-  #pause(started: Started): void {
+  #pause(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     this.#paused.add(started);
     if (started.kind === 'step') this.#awaited.add(started);
@@ -451,7 +451,7 @@ export class Execution {
 
   #mismatch(stored: Operation, instead: string): void {
     const error = new NonDeterminismError(
-      `NonDeterminismError: operation ${(stored.at % COMPENSATIONS) + 1} of this message was stored as ${describe(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
+      `NonDeterminismError: operation ${(stored.at % COMPENSATIONS) + 1} of this message was stored as ${describeOperation(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
     );
     this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
   }
@@ -461,13 +461,13 @@ export class Execution {
    * concurrency slot until it does.
    */
   readonly #abort = (): void => {
-    this.#signals.graph.turn(false);
+    this.#signals.graph.setRecording(false);
     if (this.#open === 0 || this.#end !== null) return;
     this.#lastFailures = [];
     this.#stop({ is: 'threw', error: this.#signal.reason });
   };
 
-  readonly #lose = (error: unknown): void => {
+  readonly #endAsLost = (error: unknown): void => {
     if (this.#end?.is !== 'threw') this.#end = { is: 'lost', error };
     this.#changed();
   };
@@ -477,7 +477,7 @@ export class Execution {
     this.#changed();
   }
 
-  #await(started: Started): void {
+  #await(started: StartedOperation): void {
     if (started.state === 'ended' || this.#replay?.isOver === true) return;
     if (this.#end !== null) return void (this.isSpoiled = true);
     started.awaitedAt ??= this.deliveries;
@@ -490,13 +490,13 @@ export class Execution {
     const [end, finish] = [this.#end, this.#finish];
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
-    if (finish === null || this.#unanswered > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
+    if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busy > 0)) return;
     if (end.is === 'threw' && this.#reportFailures()) return;
     this.#finish = null;
     this.isSpoiled ||= this.#signals.needsReplay;
-    this.#signals.graph.turn(false);
-    for (const cancel of this.#patience.values()) cancel?.();
-    this.#patience.clear();
+    this.#signals.graph.setRecording(false);
+    for (const cancel of this.#holdBackTimers.values()) cancel?.();
+    this.#holdBackTimers.clear();
     this.#signal.removeEventListener('abort', this.#abort);
     finish(end);
   }
@@ -527,11 +527,11 @@ export class Execution {
 
   readonly #tick = (): void => {
     this.#isTickPending = false;
-    const outbid = this.#end === null ? this.#signals.endTrial() : null;
-    if (outbid !== null) this.#restart(outbid);
+    const supersededWait = this.#end === null ? this.#signals.endTrial() : null;
+    if (supersededWait !== null) this.#restart(supersededWait);
     if (this.#deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();
-    if (this.#heldBack.length > 0 && this.#inputs!.isIncomplete && this.#isPatient('forEarlierResult')) return;
+    if (this.#heldBack.length > 0 && this.#inputs!.isIncomplete && this.#isStillWaiting('forEarlierResult')) return;
     for (const started of this.#heldBack.splice(0)) if (!this.isOver) this.#begin(started);
     for (const started of this.#replay === null ? this.#signals.wake() : []) {
       this.#awaited.add(started);
@@ -543,7 +543,7 @@ export class Execution {
       if (started.kind === 'step') this.#awaited.delete(started);
       this.#begin(started);
     }
-    if (!this.#options.canSuspend || this.#awaited.size === 0 || this.#busy + this.#unanswered + this.#heldBack.length > 0)
+    if (!this.#options.canSuspend || this.#awaited.size === 0 || this.#busy + this.#pendingRequests + this.#heldBack.length > 0)
       return;
     const waiting: Operation[] = [];
     for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
@@ -570,8 +570,8 @@ export class Execution {
     return false;
   }
 
-  #deliver(started: Started, entry: Ended): void {
-    const settle = (how: Started['resolve'], value: unknown): void => {
+  #deliver(started: StartedOperation, entry: EndedEntry): void {
+    const settle = (how: StartedOperation['resolve'], value: unknown): void => {
       this.#isDelivering = false;
       if (this.#end !== null) return;
       this.#awaited.delete(started);
@@ -608,6 +608,6 @@ export class Execution {
   }
 }
 
-function describe({ kind, name }: Operation): string {
+function describeOperation({ kind, name }: Operation): string {
   return kind === 'sleep' ? 'a sleep' : `${kind === 'signal' ? 'waitForSignal' : kind} ${JSON.stringify(name)}`;
 }

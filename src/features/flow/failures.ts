@@ -3,7 +3,7 @@
  * which the step log stores them.
  */
 import { types } from 'node:util';
-import { CancelledError, type Json, MessageFailedError, messageOf, setField, SkeinError } from '../../core/kernel/index.ts';
+import { CancelledError, type Json, MessageFailedError, errorMessage, setField, SkeinError } from '../../core/kernel/index.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { retryAfterMs } from '../../runtime/embedded/retry-after.ts';
 import type { StoredError } from './core/index.ts';
@@ -83,7 +83,7 @@ export function isStorageFailure(thrown: unknown): boolean {
 
 /** The stored form of what a step or a handler threw. */
 export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
-  const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = { kind: 'step', message: clip(messageOf(thrown)) };
+  const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = { kind: 'step', message: clip(errorMessage(thrown)) };
   const fields: Record<string, Json> = (stored.fields = {});
   if (isFinal(thrown)) stored.isFinal = true;
   try {

@@ -63,8 +63,8 @@ export function defineFlag(name: string, options: FlagOptions): FeatureFlag {
     throw new InvalidOptionError(`${owner}: "min" and "max" need a number as "default"`);
   const given = { name, default: value, description, values: values && Object.freeze([...values]), min, max };
   const flag = Object.fromEntries(Object.entries(given).filter(([, one]) => one !== undefined)) as unknown as FeatureFlag;
-  checkArgument(owner, 'values', values, is.optional(is.listOf(ofType(flag))));
-  checkArgument(owner, 'default', value, aValueOf(flag));
+  checkArgument(owner, 'values', values, is.optional(is.listOf(flagTypeRule(flag))));
+  checkArgument(owner, 'default', value, flagValueRule(flag));
   return Object.freeze(flag);
 }
 
@@ -89,10 +89,10 @@ export const aFlag: OptionRule = is.rule('a flag from defineFlag()', (value) => 
 });
 
 /** The rule for the values that a flag accepts. */
-export function aValueOf(flag: FeatureFlag): OptionRule {
-  return flag.values === undefined ? ofType(flag) : is.oneOf(...flag.values);
+export function flagValueRule(flag: FeatureFlag): OptionRule {
+  return flag.values === undefined ? flagTypeRule(flag) : is.oneOf(...flag.values);
 }
 
-function ofType({ default: value, min = -Infinity, max }: FeatureFlag): OptionRule {
+function flagTypeRule({ default: value, min = -Infinity, max }: FeatureFlag): OptionRule {
   return typeof value === 'boolean' ? is.boolean : typeof value === 'number' ? is.number(min, max) : aString;
 }

@@ -6,7 +6,7 @@ import type { HostOptions, OpenHost } from '../../platform/open-host.ts';
 import type { Contract, DataOf } from '../../core/protocol/index.ts';
 import type { Agent } from './agent.ts';
 import type { ApprovalRequest } from './approval-setup.ts';
-import type { Budget, FlowMessage, FlowStatus, SaidOutside } from './core/index.ts';
+import type { Budget, FlowMessage, FlowStatus, NumberedOutput } from './core/index.ts';
 import type { MessageId } from './message-id.ts';
 import type { MessageMethods } from './message-methods.ts';
 import type { SendOptions } from './send-options.ts';
@@ -86,7 +86,7 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
   /** @deprecated Use `outputs`. */
   readonly says?: readonly Contract[];
   /** @deprecated Use `onOutput`. */
-  readonly onSaid?: (said: SaidOutside) => void;
+  readonly onSaid?: (said: NumberedOutput) => void;
 }
 
 /** The options of `openFlow`. `home` is the state directory; it and the other inherited options are those of `openHost`. */
@@ -151,7 +151,7 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   /** Up to `limit` (1 to 1,000; default: 100) stored outputs with a number greater than `after` (default: 0). */
   outputs(after?: number, limit?: number): Promise<readonly FlowOutput<O>[]>;
   /** @deprecated Use `outputs`. */
-  said(after?: number): Promise<readonly SaidOutside[]>;
+  said(after?: number): Promise<readonly NumberedOutput[]>;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /** The first 100 dead letters. `skein dlq` lists all of them. */

@@ -13,19 +13,19 @@ import {
   InvalidOptionError,
   is,
   type Json,
-  messageOf,
+  errorMessage,
   type Random,
   seededRandom,
   TIMER_MS_MAX,
 } from '../../core/kernel/index.ts';
-import type { FlowMessage, Said } from './core/index.ts';
+import type { FlowMessage, Completed } from './core/index.ts';
 import { type Contract, isContract, sampleDocuments } from '../../core/protocol/index.ts';
 import type { Agent } from './agent.ts';
 
 const SAMPLES = 200; // sample documents for each contract
-const ROW_MAX = 12; // messages in one sequence; each sequence starts from the initial state
+const SEQUENCE_LENGTH_MAX = 12; // messages in one sequence; each sequence starts from the initial state
 const FINDINGS_MAX = 20; // for each agent
-const BEGAN = 1_800_000_000_000;
+const START_TIME_MS = 1_800_000_000_000;
 
 export interface Fuzzed {
   readonly agent: string;
@@ -47,7 +47,7 @@ const anAgent = is.rule('an agent from agent()', (value) => {
 });
 const aSeed = is.rule('a string', (value) => typeof value === 'string' || typeof value === 'number');
 
-type Row = readonly FlowMessage[];
+type MessageSequence = readonly FlowMessage[];
 
 /**
  * Calls an agent's handler with `messages` generated inputs and reports errors and non-determinism, each with the shortest input
@@ -74,26 +74,26 @@ export async function fuzzAgent(agent: Agent, options: { readonly seed: string; 
   const ids = idSource('f022f022f022', 1);
   let done = 0;
   while (done < messages && found.size < FINDINGS_MAX) {
-    const row = Array.from({ length: Math.min(1 + random.below(ROW_MAX), messages - done) }, (_, n): FlowMessage => {
+    const sequence = Array.from({ length: Math.min(1 + random.below(SEQUENCE_LENGTH_MAX), messages - done) }, (_, n): FlowMessage => {
       const [contract, documents] = known[random.below(known.length)]!;
       const id = ids.next();
       const about = { source: 'host:flow/fuzz', correlation: id, causation: null, approvals: [] };
-      return { id, type: contract.type, data: mixed(contract, documents, random), time: BEGAN + n * 1000, ...about };
+      return { id, type: contract.type, data: mixDocuments(contract, documents, random), time: START_TIME_MS + n * 1000, ...about };
     });
-    done += row.length;
+    done += sequence.length;
     // oxlint-disable-next-line no-await-in-loop -- one after the other, as a flow does for one key
-    const what = await problemOf(agent, row);
+    const what = await findProblem(agent, sequence);
     if (what === null) continue;
     const before = found.get(what);
     // oxlint-disable-next-line no-await-in-loop -- only the first time
-    const fewest = before?.messages ?? (await shortest(agent, row, what)).map(({ type, data }) => ({ type, data }));
+    const fewest = before?.messages ?? (await shrink(agent, sequence, what)).map(({ type, data }) => ({ type, data }));
     found.set(what, { what, messages: fewest, times: (before?.times ?? 0) + 1 });
   }
   return { agent: agent.plan.name, messages: done, findings: [...found.values()] };
 }
 
 /** Mixes the fields of two random documents. Returns one of them unmixed if the contract rejects the mix. */
-function mixed(contract: Contract, documents: readonly Json[], random: Random): Json {
+function mixDocuments(contract: Contract, documents: readonly Json[], random: Random): Json {
   const one = documents[random.below(documents.length)]!;
   const other = documents[random.below(documents.length)]!;
   if (!isObject(one) || !isObject(other)) return one;
@@ -108,10 +108,10 @@ function isObject(value: Json): value is Readonly<Record<string, Json>> {
 }
 
 /** Runs a sequence twice. Returns the error or the non-determinism that it shows, or null. */
-async function problemOf(agent: Agent, row: Row): Promise<string | null> {
-  const first = await through(agent, row);
+async function findProblem(agent: Agent, sequence: MessageSequence): Promise<string | null> {
+  const first = await runSequence(agent, sequence);
   if (first.threw !== null) return first.threw;
-  const second = await through(agent, row);
+  const second = await runSequence(agent, sequence);
   return first.said === second.said
     ? null
     : 'the handler is not deterministic: its output or state differed on a second call; check for clock or random use';
@@ -121,33 +121,33 @@ async function problemOf(agent: Agent, row: Row): Promise<string | null> {
  * Runs the handler for each message, and returns the serialized outcomes or the first error. A non-retryable error is deliberate,
  * and counts as an outcome.
  */
-async function through(agent: Agent, row: Row): Promise<{ readonly said: string; readonly threw: string | null }> {
+async function runSequence(agent: Agent, sequence: MessageSequence): Promise<{ readonly said: string; readonly threw: string | null }> {
   let memory: Json = null;
-  const said: Json[] = [];
-  for (const message of row) {
+  const outcomes: Json[] = [];
+  for (const message of sequence) {
     const signal = AbortSignal.timeout(Math.ceil(Math.min(agent.plan.timeoutMs, TIMER_MS_MAX)));
     const io = { idempotencyKey: message.id, signal, dry: true };
     try {
       // oxlint-disable-next-line no-await-in-loop -- it remembers
-      const result: Said = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
+      const result: Completed = await agent.run({ message, memory, now: message.time, attempt: 1 }, io);
       memory = result.memory === undefined ? memory : result.memory;
-      said.push(result as unknown as Json);
+      outcomes.push(result as unknown as Json);
     } catch (error) {
-      const [what, { retryable }] = [messageOf(error), error as { readonly retryable?: boolean }];
+      const [what, { retryable }] = [errorMessage(error), error as { readonly retryable?: boolean }];
       if (retryable !== false) return { said: '', threw: what.split('\n')[0]! };
-      said.push(what);
+      outcomes.push(what);
     }
   }
-  return { said: canonicalJson(said), threw: null };
+  return { said: canonicalJson(outcomes), threw: null };
 }
 
 /** Shrinks a sequence by removing each message without which the problem still occurs. */
-async function shortest(agent: Agent, row: Row, what: string): Promise<Row> {
-  let left = row;
+async function shrink(agent: Agent, sequence: MessageSequence, what: string): Promise<MessageSequence> {
+  let left = sequence;
   for (let at = 0; at < left.length;) {
-    const less = left.toSpliced(at, 1);
+    const shorter = left.toSpliced(at, 1);
     // oxlint-disable-next-line no-await-in-loop -- each depends on the one before
-    if (less.length > 0 && (await problemOf(agent, less)) === what) left = less;
+    if (shorter.length > 0 && (await findProblem(agent, shorter)) === what) left = shorter;
     else at += 1;
   }
   return left;

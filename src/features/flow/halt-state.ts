@@ -14,14 +14,14 @@ export type FlowHalt = 'frozen' | 'reducing' | 'halted' | 'partly halted';
  * The halt that covers a host, which is named as in the halt record (`host <realm>/<name>`). Returns null if there is none, or if
  * the record cannot be read, which `skein status` reports separately.
  */
-export function haltOf(home: string, who: string): FlowHalt | null {
+export function readFlowHalt(home: string, hostName: string): FlowHalt | null {
   const path = join(home, 'halt.db');
   if (!existsSync(path)) return null;
   let register: HaltRegister | undefined;
   try {
     register = new HaltRegister({ path, readOnly: true });
     const log = register.read();
-    const { scopes = [], activityScopes = [] } = register.present().find((one) => one.who === who) ?? {};
+    const { scopes = [], activityScopes = [] } = register.present().find((one) => one.who === hostName) ?? {};
     return haltedState(log.inForce(['global', ...scopes])[0], log.inForce(activityScopes));
   } catch (error) {
     if (!(error instanceof HaltRecordError)) throw error;

@@ -57,7 +57,7 @@ export {
   aFlag,
   aFlagName,
   aFlagValue,
-  aValueOf,
+  flagValueRule,
   defineFlag,
   type FeatureFlag,
   type FlagOptions,
@@ -66,10 +66,10 @@ export {
 } from './flag.ts';
 export { asFinal, asStorageFailure, DeadlockError } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions } from './flow.ts';
-export { accessOf, DRAIN_MS, openFlowWith } from './open.ts';
+export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed, type FuzzFinding } from './fuzz.ts';
-export { agentsIn, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
+export { importAgents, type FlowDifference, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
 export {
   checkOpenMessages,
   type OpenDifference,
@@ -78,26 +78,26 @@ export {
   readSteps,
   type RecordReader,
 } from './open-messages.ts';
-export { decideEdition, type EditionDecided, type FlowReading, readFlows, FLOW_REALM } from './inspect.ts';
+export { decideEdition, type CanaryDecisionEffect, type FlowSnapshot, readFlows, FLOW_REALM } from './inspect.ts';
 export { acceptPayload, loadPayload, readPayloadSync, storePayload } from './payloads.ts';
 export { type ApprovalSetup, fleetRestriction, setUpApprovals } from './approval-setup.ts';
-export { loginName, readApprovers, signDecision, approversOf } from './approval-signature.ts';
+export { loginName, readApprovers, signDecision, approvingSigners } from './approval-signature.ts';
 export {
   type ApprovalRequest,
-  waitingIn,
+  pendingApprovals,
   COMMENT_CHARS_MAX,
-  requestOf,
-  type Decided,
+  toApprovalRequest,
+  type DeliveredDecision,
   openDecider,
   findApproval,
   type FlowApprovals,
   readApprovals,
   type Signers,
-  signersOf,
+  openSigners,
 } from './approval-store.ts';
-export { type FlowClient, inputsOf, type Input, acceptInput, acceptRetryOptions, anId, inputFor, keyOfName } from './client.ts';
+export { type FlowClient, inputContracts, type Input, acceptInput, acceptRetryOptions, anId, requireInputContract, idempotencyKeyForName } from './client.ts';
 export { warnOfConflict } from './key-conflict.ts';
-export { type FlowHalt, haltOf } from './halt-state.ts';
+export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';
 export { aTimeout, newId, resultWithin } from './real-time.ts';
@@ -105,7 +105,7 @@ export type { Acting, ActingOptions, ActionContext, ActionHandlers } from './act
 export {
   acceptSendOptions,
   aMessageId,
-  idOfName,
+  deriveMessageId,
   type OnBehalf,
   type SendOptions,
   type DeliveryOptions,
@@ -123,7 +123,7 @@ export {
   type MessagePart,
   type MessagePhase,
   type PartAddress,
-  Stop,
+  StopToken,
   type StreamCursor,
   type StreamPage,
 } from './message-access.ts';
@@ -148,7 +148,7 @@ export {
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
 export { acceptSpend, aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';
-export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, roleOf } from './model-messages.ts';
+export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
 export { noteStepInput } from './step-runner.ts';
 export type {
   ActCounts,

@@ -6,21 +6,21 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as hosts from '../../core/contracts/host.ts';
-import { type Decided, decideRelease, type Release } from './core/canary.ts';
-import { FLOW_ROOM } from './core/plan.ts';
+import { type ReleaseDecision, decideRelease, type Release } from './core/canary.ts';
+import { FLOW_ACTOR } from './core/plan.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from './core/status.ts';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { StoreError, type StoredWrite } from '../../core/ports/store.ts';
-import { lookAtStore, readStore } from '../../runtime/embedded/store/reading.ts';
+import { readStoreStatus, readStore } from '../../runtime/embedded/store/reading.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { askHost, changeStored } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { type FlowHalt, haltOf } from './halt-state.ts';
+import { type FlowHalt, readFlowHalt } from './halt-state.ts';
 
 export const FLOW_REALM = 'flow';
 
-export interface FlowReading {
+export interface FlowSnapshot {
   readonly name: string;
   /** The id of the process that has the flow open, or null if none has. */
   readonly pid: number | null;
@@ -33,20 +33,20 @@ export interface FlowReading {
   readonly letters: Readonly<Record<string, number>>;
 }
 
-const TABLES = [...STATUS_TABLES.map((table) => [FLOW_ROOM, table] as const), [hosts.HOST_ROOM, hosts.DEAD_TABLE] as const];
+const TABLES = [...STATUS_TABLES.map((table) => [FLOW_ACTOR, table] as const), [hosts.HOST_ACTOR, hosts.DEAD_TABLE] as const];
 
 /**
  * Reads all flows of the state directory `home`, sorted by name. `unreadable` has an error message for each store that cannot be
  * read.
  */
-export function readFlows(home: string): { readonly flows: readonly FlowReading[]; readonly unreadable: readonly string[] } {
+export function readFlows(home: string): { readonly flows: readonly FlowSnapshot[]; readonly unreadable: readonly string[] } {
   const directory = join(home, 'hosts');
-  const flows: FlowReading[] = [];
+  const flows: FlowSnapshot[] = [];
   const unreadable: string[] = [];
   for (const host of existsSync(directory) ? readdirSync(directory) : [])
     try {
       const store = join(directory, host, 'store.db');
-      const flow = existsSync(store) && lookAtStore(store)?.realm === FLOW_REALM ? readFlow(home, store) : null;
+      const flow = existsSync(store) && readStoreStatus(store)?.realm === FLOW_REALM ? readFlow(home, store) : null;
       if (flow !== null) flows.push(flow);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
@@ -56,43 +56,43 @@ export function readFlows(home: string): { readonly flows: readonly FlowReading[
 }
 
 /** Returns null if the flow was never opened. Throws `StoreError`. */
-function readFlow(home: string, store: string): FlowReading | null {
+function readFlow(home: string, store: string): FlowSnapshot | null {
   const { records, owner: pid, asOf } = readStore(store, TABLES);
-  const own = records.filter(({ room }) => room === FLOW_ROOM).map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
+  const own = records.filter(({ room }) => room === FLOW_ACTOR).map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
   const read = readStatus(own);
   if (read === null) return null;
   const letters: Record<string, number> = {};
   for (const { room, value } of records) {
-    if (room === FLOW_ROOM) continue;
+    if (room === FLOW_ACTOR) continue;
     const agent = basename((JSON.parse(value) as hosts.DeadLetter).audience);
     letters[agent] = (letters[agent] ?? 0) + 1;
   }
-  const halt = pid === null ? null : haltOf(home, `host ${FLOW_REALM}/${read.name}`);
+  const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${read.name}`);
   return { ...read, pid, halt, asOf, letters };
 }
 
-function storeOf(home: string, name: string): string {
+function storePath(home: string, name: string): string {
   return join(home, 'hosts', basename(hostAddress(FLOW_REALM, name)), 'store.db');
 }
 
 /** When a canary decision takes effect: at once (`live`), or when the flow is next opened (`noted`). */
-export type EditionDecided = 'live' | 'noted';
+export type CanaryDecisionEffect = 'live' | 'noted';
 
 /** Promotes or rolls back the canary version `edition` of an agent. `by` names the operator. */
 export async function decideEdition(
   home: string,
   name: string,
   { agent, edition }: { readonly agent: string; readonly edition: string },
-  to: Decided,
+  to: ReleaseDecision,
   by: string,
-): Promise<Outcome<EditionDecided>> {
+): Promise<Outcome<CanaryDecisionEffect>> {
   const next = `skein flow show ${name}`;
-  const store = storeOf(home, name);
+  const store = storePath(home, name);
   const answer = await askHost(store, { verb: 'decide', agent, edition, to, by });
   if (typeof answer !== 'string') return answer.ok ? { ok: true, value: 'live' } : refuse('refused', answer.detail, [], next);
   try {
     await changeStored(store, (records, now) => {
-      const record = records.find((one) => one.room === FLOW_ROOM && one.table === 'release' && one.key === agent);
+      const record = records.find((one) => one.room === FLOW_ACTOR && one.table === 'release' && one.key === agent);
       const release = record === undefined ? null : (JSON.parse(record.value) as Release);
       if (release?.edition !== edition) return null;
       const decided = decideRelease(release, to, `decided by ${by}`, now);

@@ -56,7 +56,7 @@ export interface MessageAccess {
    */
   search(query: AttributeQuery): Promise<readonly string[]>;
   /** Waits for the next batches of a stream. Resolves with null if `stop` is stopped first. */
-  read(cursor: StreamCursor, stop: Stop): Promise<StreamPage | null>;
+  read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null>;
   /** Delivers a signal only to a wait that has begun. `data` is the result of `encodeValue`, and `key` makes a repeat harmless. */
   deliver(to: PartAddress, name: string, data: Json, key: string): Promise<boolean>;
   /** The waiting approval request with this id, or all of them if `id` is null. */
@@ -82,7 +82,7 @@ export type AccessRequest = { readonly op: 'message' } & (
 );
 
 /** Ends the waits of many reads at once. It replaces an `AbortSignal`, which takes quadratic time with thousands of listeners. */
-export class Stop {
+export class StopToken {
   isStopped = false;
   readonly #waiters = new Set<() => void>();
 

@@ -118,15 +118,15 @@ export function messageMethods(
     if (request === undefined)
       throw new SkeinError('not-found', `${id} is not waiting: it was already decided, or there is no such request`);
     const { signDecision } = await import('./approval-signature.ts');
-    const terms = { message: request.messageId, hash: request.hash, decision, comment, at: Date.now() };
-    await access.decide(signDecision(terms, await signer(key), 'operator', by), request.correlation);
+    const fields = { message: request.messageId, hash: request.hash, decision, comment, at: Date.now() };
+    await access.decide(signDecision(fields, await signer(key), 'operator', by), request.correlation);
   };
   return {
     async describe(id) {
       checkArgument('describe', 'id', id, aMessageId);
       const parts = await access.parts(id);
       if (parts.length === 0) throw unknownMessage(id);
-      return infoOf(parts);
+      return toMessageInfo(parts);
     },
     find: (options) => find(access, options),
     stream: (id, options) => openStream(access, id, options),
@@ -160,7 +160,7 @@ function aText(min: number, max: number): ReturnType<typeof is.rule> {
   return is.rule(`a text of ${min} to ${max} characters`, fits);
 }
 
-function infoOf(given: readonly MessagePart[]): MessageInfo {
+function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
   const parts = given.toSorted((a, b) => Number(b.isOffered) - Number(a.isOffered));
   const first = <T>(pick: (part: MessagePart) => T | null | undefined): T | undefined =>
     parts.map(pick).find((one) => one != null) ?? undefined;
@@ -205,7 +205,7 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
     messages.push(
       ...described
         .filter((parts) => parts.length > 0)
-        .map(infoOf)
+        .map(toMessageInfo)
         .filter(matches),
     );
     if (positions.length < count) return { messages, next: null };

@@ -7,7 +7,7 @@ import {
   ATTRIBUTE_TABLE,
   attributePrefix,
   type EndedView,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type OpenPart,
   RESULT_TABLE,
   type ResultRecord,
@@ -19,7 +19,7 @@ import { type FlowPort, readAll } from './port.ts';
 
 /** Asks for the open parts before reading the stored ones, so that a part which ends meanwhile is found among the records. */
 export async function readParts(port: FlowPort, id: string): Promise<MessagePart[]> {
-  const open = (await port.ask(FLOW_ROOM, { ask: 'parts', id })) as readonly OpenPart[];
+  const open = (await port.ask(FLOW_ACTOR, { ask: 'parts', id })) as readonly OpenPart[];
   const byAgent = async (table: string): Promise<Map<string, Json>> =>
     new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value]));
   const [views, results] = await Promise.all([byAgent(VIEW_TABLE), byAgent(RESULT_TABLE)]);
@@ -50,6 +50,6 @@ export async function readParts(port: FlowPort, id: string): Promise<MessagePart
 
 export async function searchAttribute(port: FlowPort, { name, value, after, limit }: AttributeQuery): Promise<string[]> {
   const prefix = attributePrefix(name, value);
-  const records = await port.read(FLOW_ROOM, { table: ATTRIBUTE_TABLE, prefix, after: prefix + after, limit });
+  const records = await port.read(FLOW_ACTOR, { table: ATTRIBUTE_TABLE, prefix, after: prefix + after, limit });
   return records.map(({ key }) => key.slice(prefix.length));
 }

@@ -14,7 +14,7 @@ export type { ModelNote } from './core/index.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-export function roleOf(item: unknown): ModelMessage['role'] {
+export function messageRole(item: unknown): ModelMessage['role'] {
   const { role, type } = Object(item) as Fields;
   if (role === 'system' || role === 'user' || role === 'assistant' || role === 'tool') return role;
   return /_(?:result|output)$/.test(String(type)) ? 'tool' : 'assistant';
@@ -40,8 +40,8 @@ export function modelParts(item: unknown): ModelPart[] {
   if (type === 'tool-call' || type === 'function_call')
     return [{ type: 'tool-call', name: String(name), value: parseToolValue(input ?? given) }];
   if (type === 'tool-result' || type === 'function_call_result') {
-    const { value, text: said } = Object(output) as Fields;
-    return [{ type: 'tool-result', name: String(name), value: parseToolValue(value ?? said ?? output) }];
+    const { value, text: outputText } = Object(output) as Fields;
+    return [{ type: 'tool-result', name: String(name), value: parseToolValue(value ?? outputText ?? output) }];
   }
   const inner = text ?? refusal ?? content;
   if (inner === undefined) return [{ type: 'omitted', text: `Content of the type ${String(type)} is not shown.` }];

@@ -2,17 +2,17 @@
  * Checks whether the unfinished messages of a stored flow can continue under new code. Each handler is replayed through its
  * stored steps, and starts no new operation.
  */
-import { type Json, messageOf } from '../../core/kernel/index.ts';
+import { type Json, errorMessage } from '../../core/kernel/index.ts';
 import type { StoreQuery } from '../../core/ports/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { Agent } from './agent.ts';
 import {
   type AgentPayload,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   isSystemAgent,
   ITEM_TABLE,
   type ItemRecord,
-  messageFrom,
+  decodeMessageRecord,
   PAYLOAD_TABLE,
   STATE_TABLE,
   stateOwner,
@@ -66,15 +66,15 @@ export async function checkOpenMessages(
   store: OpenMessageStore,
   agents: readonly Agent[],
   services: Services,
-  isWhole: boolean,
+  hasAllAgents: boolean,
 ): Promise<OpenMessagesChecked> {
   const known = new Map(agents.map((agent) => [agent.plan.name, agent]));
   const failing: OpenDifference[] = [];
   let open = 0;
-  for await (const { key, value } of rowsOf(store, ITEM_TABLE, '')) {
+  for await (const { key, value } of scanTable(store, ITEM_TABLE, '')) {
     const record = value as unknown as ItemRecord;
     const agent = known.get(record.agent);
-    if (isSystemAgent(record.agent) || record.remote !== undefined || (agent === undefined && !isWhole)) continue;
+    if (isSystemAgent(record.agent) || record.remote !== undefined || (agent === undefined && !hasAllAgents)) continue;
     open += 1;
     const error = await findProblem(store, key, record, agent, services);
     if (error !== null) failing.push({ agent: record.agent, type: record.type, message: key.slice(key.indexOf('/') + 1), error });
@@ -83,7 +83,7 @@ export async function checkOpenMessages(
 }
 
 export async function readSteps(store: RecordReader, itemKey: string): Promise<StepEntry[]> {
-  return (await valuesOf(store, STEP_TABLE, `${itemKey}/`)) as unknown as StepEntry[];
+  return (await readValues(store, STEP_TABLE, `${itemKey}/`)) as unknown as StepEntry[];
 }
 
 async function findProblem(
@@ -102,23 +102,23 @@ async function findProblem(
   const stop = new AbortController();
   const io = {
     ...services,
-    idempotencyKey: `${store.host}/${FLOW_ROOM}/${key}/1`,
+    idempotencyKey: `${store.host}/${FLOW_ACTOR}/${key}/1`,
     signal: stop.signal,
     blobs: offlineBlobs(store.blobs),
     isCheck: true,
   };
-  const { promise: late, reject } = Promise.withResolvers<never>();
+  const { promise: timedOut, reject } = Promise.withResolvers<never>();
   const timer = setTimeout(
     reject,
     CHECK_MS_MAX,
     new Error(`the handler did not reach its stored steps within ${CHECK_MS_MAX / 1000} s`),
   );
   try {
-    await Promise.race([agent.run(payload, io), late]);
+    await Promise.race([agent.run(payload, io), timedOut]);
     return null;
   } catch (error) {
     // A running flow may have finished the message while its records were being read.
-    return (await readMessage(store, key)) === undefined ? null : messageOf(error);
+    return (await readMessage(store, key)) === undefined ? null : errorMessage(error);
   } finally {
     clearTimeout(timer);
     stop.abort();
@@ -133,14 +133,14 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
   let state: Json[] = [];
   for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane)))
     // oxlint-disable-next-line no-await-in-loop -- the second is rarely needed
-    if (state.length === 0) state = await valuesOf(store, STATE_TABLE, statePrefix(owner));
+    if (state.length === 0) state = await readValues(store, STATE_TABLE, statePrefix(owner));
   const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat }).filter(
     ([, one]) => one !== undefined,
   );
   const attempt = record.tries.length + (record.unlisted ?? 0) + 1;
   const steps = await readSteps(store, key);
   return {
-    message: messageFrom(stored),
+    message: decodeMessageRecord(stored),
     now,
     attempt,
     run,
@@ -151,19 +151,19 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
 }
 
 async function readMessage(store: RecordReader, key: string): Promise<Json | undefined> {
-  return (await store.records({ room: FLOW_ROOM, table: PAYLOAD_TABLE, keys: [key] }))[0]?.value;
+  return (await store.records({ room: FLOW_ACTOR, table: PAYLOAD_TABLE, keys: [key] }))[0]?.value;
 }
 
-async function valuesOf(store: RecordReader, table: string, prefix: string): Promise<Json[]> {
+async function readValues(store: RecordReader, table: string, prefix: string): Promise<Json[]> {
   const values: Json[] = [];
-  for await (const { value } of rowsOf(store, table, prefix)) values.push(value);
+  for await (const { value } of scanTable(store, table, prefix)) values.push(value);
   return values;
 }
 
-async function* rowsOf(store: RecordReader, table: string, prefix: string): AsyncGenerator<Row> {
+async function* scanTable(store: RecordReader, table: string, prefix: string): AsyncGenerator<Row> {
   for (let position = {}; ;) {
     // oxlint-disable-next-line no-await-in-loop -- page by page
-    const page = await store.records({ room: FLOW_ROOM, table, prefix, limit: PAGE, ...position });
+    const page = await store.records({ room: FLOW_ACTOR, table, prefix, limit: PAGE, ...position });
     yield* page;
     if (page.length < PAGE) return;
     position = { after: page.at(-1)!.key };

@@ -1,7 +1,7 @@
 /** Opens a flow on a host of this machine: the `flow` actor owns the messages, and its activities are the agents' handlers. */
 import { basename, join } from 'node:path';
 import { flow as contracts } from '../../core/contracts/index.ts';
-import { checkOptions, ClosedError, is, messageOf, type OptionRules, SkeinError } from '../../core/kernel/index.ts';
+import { checkOptions, ClosedError, is, errorMessage, type OptionRules, SkeinError } from '../../core/kernel/index.ts';
 import { StorageError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { type HostOptions, openHost, type OpenHost } from '../../platform/open-host.ts';
@@ -9,10 +9,10 @@ import { StoreError } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { callAt } from '../../runtime/embedded/clock.ts';
 import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts';
-import { aRetention } from '../../runtime/embedded/store/retention.ts';
+import { retentionRule } from '../../runtime/embedded/store/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
 import type { FlowClient } from './client.ts';
-import { FLOW_ROOM, WHOLE } from './core/index.ts';
+import { FLOW_ACTOR, WHOLE } from './core/index.ts';
 import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
@@ -56,7 +56,7 @@ const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
   halts: is.object,
   scopes: is.listOf(is.text),
   idempotencyKeysMax: is.integer(1),
-  retention: aRetention,
+  retention: retentionRule,
   onApproval: is.function,
   onFailed: is.function,
 };
@@ -107,8 +107,8 @@ export async function openFlowWith<O extends readonly Contract[]>(
   });
   metrics.gauges(approvals.gauges);
   metrics.gauges(function* () {
-    for (const { name: who, slo: target } of agents)
-      if (target !== undefined) yield [`skein_flow_slo_ms{class="${who}"}`, target];
+    for (const { name: agentName, slo: target } of agents)
+      if (target !== undefined) yield [`skein_flow_slo_ms{class="${agentName}"}`, target];
     if (slo !== undefined) yield [`skein_flow_slo_ms{class="${WHOLE}"}`, slo.p95];
   });
 
@@ -120,10 +120,10 @@ export async function openFlowWith<O extends readonly Contract[]>(
   const onHost = <T>(use: (open: OpenHost) => Promise<T>): Promise<T> => (host === null ? opening.promise.then(use) : use(host));
   const engine = description.connect(
     {
-      say: (contract, data, spoken) => onHost((open) => open.say(contract, data, spoken)),
-      report: (requests) => onHost((open) => open.submit!(FLOW_ROOM, requests)),
-      ask: (room, question) => onHost((open) => open.ask(room, question)),
-      read: (room, query) => onHost((open) => open.read(room, query)),
+      say: (contract, data, sendOptions) => onHost((open) => open.say(contract, data, sendOptions)),
+      report: (requests) => onHost((open) => open.submit!(FLOW_ACTOR, requests)),
+      ask: (actor, question) => onHost((open) => open.ask(actor, question)),
+      read: (actor, query) => onHost((open) => open.read(actor, query)),
       defer: (callback) => void setImmediate(callback),
       now: () => Date.now(),
       after: (ms, callback) => callAt(() => performance.now(), performance.now() + ms, callback),
@@ -150,7 +150,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       activities: { table: engine.activities, atOnce: description.atOnce },
       rules: [{ kind: 'effect', name: 'flow.*' }, ...rules],
       telemetry: metrics,
-      activityScopes: agents.flatMap(({ name: who, scopes }) => [`agent/${who}`, ...scopes]),
+      activityScopes: agents.flatMap(({ name: agentName, scopes }) => [`agent/${agentName}`, ...scopes]),
       waitsForSpace: options.onFailed === undefined || (fleet !== undefined && backend === undefined),
       onStoreFailed: (error, input) => error.isRefusal && engine.onRefused(error, input),
       wrapGate(gate, home) {
@@ -167,7 +167,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
         internals.onCommitted?.(writes, loaded);
       },
       onFailed(cause) {
-        const error = failureOf(name, cause);
+        const error = flowStoppedError(name, cause);
         engine.end(error);
         if (onFailed === undefined) process.emitWarning(error.message, 'SkeinWarning');
         else onFailed(error);
@@ -179,7 +179,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
   }
   opening.resolve(host);
   internals.onOpened?.(engine.client);
-  return handleOf(name, host, engine, approvals.pending, stateDirectory);
+  return createFlowHandle(name, host, engine, approvals.pending, stateDirectory);
 }
 
 const UNDECLARED: OptionRules = Object.fromEntries(
@@ -188,12 +188,12 @@ const UNDECLARED: OptionRules = Object.fromEntries(
   ),
 );
 
-function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
+function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, approvals: Flow['approvals'], home: string): Flow {
   const { client } = engine;
   let closed: Promise<void> | null = null;
   const close = (): Promise<void> =>
     (closed ??= (async (): Promise<void> => {
-      await within(STOP_MS, client.stop()).catch(() => {});
+      await finishesWithin(STOP_MS, client.stop()).catch(() => {});
       try {
         await host.close();
       } finally {
@@ -203,7 +203,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
     })());
   const flow: Record<keyof Flow, unknown> = {
     host,
-    ...messageMethods(accessOf(client, approvals), (file) => openSigner(file, home)),
+    ...messageMethods(localMessageAccess(client, approvals), (file) => openSigner(file, home)),
     send: (contract: Contract, data: unknown, how?: string | SendOptions) => client.send(contract, data, how),
     tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
@@ -224,7 +224,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
       try {
         const isIdle =
           closed !== null ||
-          (await within(
+          (await finishesWithin(
             options.timeoutMs ?? DRAIN_MS,
             client.stop().then(() => client.idle()),
           ));
@@ -242,7 +242,7 @@ function handleOf(name: string, host: OpenHost, engine: FlowEngine, approvals: F
 }
 
 /** The `MessageAccess` of a flow in this process. */
-export function accessOf(client: FlowClient, approvals: Flow['approvals']): MessageAccess {
+export function localMessageAccess(client: FlowClient, approvals: Flow['approvals']): MessageAccess {
   return {
     ...client.access,
     approvals: async (id) => (await client.guard(approvals)).filter((one) => (id ?? one.id) === one.id),
@@ -250,11 +250,11 @@ export function accessOf(client: FlowClient, approvals: Flow['approvals']): Mess
 }
 
 /** Resolves with whether the work finished within `ms` milliseconds. */
-async function within(ms: number, work: Promise<void>): Promise<boolean> {
-  const { promise: late, resolve } = Promise.withResolvers<boolean>();
+async function finishesWithin(ms: number, work: Promise<void>): Promise<boolean> {
+  const { promise: timedOut, resolve } = Promise.withResolvers<boolean>();
   const timer = ms > TIMER_MS_MAX ? undefined : setTimeout(resolve, ms, false);
   try {
-    return await Promise.race([work.then(() => true), late]);
+    return await Promise.race([work.then(() => true), timedOut]);
   } finally {
     clearTimeout(timer);
   }
@@ -262,8 +262,8 @@ async function within(ms: number, work: Promise<void>): Promise<boolean> {
 
 function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOptions['commands']>> {
   return {
-    async decide({ agent: who, edition, to, by }) {
-      const asked = { agent: who, edition, to, by };
+    async decide({ agent: agentName, edition, to, by }) {
+      const asked = { agent: agentName, edition, to, by };
       if (!contracts.DecideIntent.check(asked)) return { ok: false, detail: contracts.DecideIntent.explain(asked).join('; ') };
       const { refused } = (await say(contracts.DecideIntent, asked, { priority: 0 })) as { readonly refused?: string };
       return refused === undefined ? { ok: true } : { ok: false, detail: refused };
@@ -271,7 +271,7 @@ function canaryCommands(say: OpenHost['say']): ReturnType<NonNullable<HostOption
   };
 }
 
-function failureOf(name: string, cause: Error): Error {
-  const message = `the flow ${name} has stopped: ${messageOf(cause)}`;
+function flowStoppedError(name: string, cause: Error): Error {
+  const message = `the flow ${name} has stopped: ${errorMessage(cause)}`;
   return cause instanceof StoreError ? new StorageError(message, { cause }) : new SkeinError('host-failed', message, { cause });
 }

@@ -8,9 +8,9 @@
  * - `+3`: it is the fourth with its name, and follows an operation with a `?` label.
  */
 import { afterMicrotasks } from './call-sites.ts';
-import { isNumbered, type Logged, type Operation, type OperationKind, type StepLog } from './core/index.ts';
+import { isNumbered, type LoggedOperation, type Operation, type OperationKind, type StepLog } from './core/index.ts';
 
-export interface Placed extends Operation {
+export interface PlacedOperation extends Operation {
   /** Whether it is the first operation since I/O outside steps. */
   readonly isAfterIo: boolean;
   /** Whether only its name distinguishes it from other operations, in this run or in the run that stored it. */
@@ -55,7 +55,7 @@ export class OperationOrder {
   }
 
   /** Assigns a position and a label to an operation. `indexes` is the result of `currentBranch`. */
-  place(kind: OperationKind, name: string, indexes: string | null): Placed {
+  place(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
     const isAfterIo = !this.#isInTurn;
     this.beginTurn();
     this.#isInIoTurn ||= isAfterIo;
@@ -83,26 +83,26 @@ export class OperationOrder {
     const logged = this.#log.operations.get(next);
     if (logged?.branch === branch) return next;
     const own = this.#find((each) => each?.branch === branch);
-    return own ?? (logged === undefined || logged.branch === '' ? next : this.#free());
+    return own ?? (logged === undefined || logged.branch === '' ? next : this.#firstFreePosition());
   }
 
   #findByName(kind: OperationKind, name: string, count: number, isHidden: boolean): number {
     const { next } = this;
     if (!isHidden && !this.#log.hasNumbered) return next;
-    const isSame = (each: Logged | undefined): each is Logged => each?.kind === kind && each.name === name;
+    const isSame = (each: LoggedOperation | undefined): each is LoggedOperation => each?.kind === kind && each.name === name;
     const own = this.#find((each) => isSame(each) && isNumbered(each) && Number(each.branch.slice(1)) === count);
     if (own !== undefined) return own;
-    if (isHidden) return this.#find((each) => isSame(each) && each.branch === '') ?? this.#free();
-    return this.#find((each) => each === undefined || !isNumbered(each)) ?? this.#free();
+    if (isHidden) return this.#find((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
+    return this.#find((each) => each === undefined || !isNumbered(each)) ?? this.#firstFreePosition();
   }
 
-  #find(matches: (logged: Logged | undefined) => boolean): number | undefined {
+  #find(matches: (logged: LoggedOperation | undefined) => boolean): number | undefined {
     const { operations, extent } = this.#log;
     for (let at = this.next; at < extent; at++) if (!this.#taken.has(at) && matches(operations.get(at))) return at;
     return undefined;
   }
 
-  #free(): number {
+  #firstFreePosition(): number {
     let at = this.next;
     while (this.#taken.has(at) || this.#log.operations.has(at)) at += 1;
     return at;

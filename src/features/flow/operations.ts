@@ -9,14 +9,14 @@ import {
   InvalidOptionError,
   is,
   type Json,
-  messageOf,
+  errorMessage,
   type OptionRule,
   sha256Hex,
 } from '../../core/kernel/index.ts';
-import { aContract, blobOf, type Contract, isContract } from '../../core/protocol/index.ts';
+import { aContract, referencedBlob, type Contract, isContract } from '../../core/protocol/index.ts';
 import type { Authorization, AuthorizeOptions, CallAllOptions, SignalOptions, StepOptions } from './context.ts';
 import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest, TOOL_TYPE } from './core/index.ts';
-import type { Begin, Decode, Started } from './execution-types.ts';
+import type { BeginOperation, DecodeEnding, StartedOperation } from './execution-types.ts';
 import { InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
@@ -60,7 +60,7 @@ type When = Omit<Extract<StepRequest, { do: 'wait' }>, 'do' | 'at' | 'kind' | 'n
 /** The open waits for one signal name that have the same rank. A signal goes to a wait of the highest rank. */
 interface WaitGroup {
   readonly rank: number;
-  open: Started[];
+  open: StartedOperation[];
 }
 
 /** A contract whose call passes the handler's own message on to one of the agents that offer it. */
@@ -103,7 +103,7 @@ export class Operations {
    */
   patched(name: string, isRecorded: boolean): boolean {
     const { execution } = this.#options;
-    this.steps.refuseInStep('patched');
+    this.steps.rejectInsideStep('patched');
     checkArgument('patched', 'name', name, aName);
     if (this.#patches.has(name) || execution.log.patches.has(name)) return this.#patches.get(name) ?? true;
     const isNew = !isRecorded && !execution.isBehindLog;
@@ -116,7 +116,7 @@ export class Operations {
   }
 
   sleep(duration: number | Date): Promise<unknown> {
-    this.steps.refuseInStep('sleep');
+    this.steps.rejectInsideStep('sleep');
     const isDate = duration instanceof Date;
     checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aDuration);
     const when = isDate ? { ms: null, date: duration.getTime() } : { ms: waitMs(duration) };
@@ -129,7 +129,7 @@ export class Operations {
   }
 
   waitForSignal(signal: Contract | string, options: SignalOptions = {}): Promise<unknown> {
-    this.steps.refuseInStep('waitForSignal');
+    this.steps.rejectInsideStep('waitForSignal');
     const contract = isContract(signal) ? signal : null;
     const name = contract?.type ?? (signal as string);
     checkArgument('waitForSignal', 'signal', name, aName);
@@ -141,7 +141,7 @@ export class Operations {
         const data = decodeValue(stored);
         return contract === null || contract.check(data) ? data : contract.parse(data, what);
       } catch (error) {
-        throw new InvalidSignal(messageOf(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
+        throw new InvalidSignal(errorMessage(error).slice(0, DETAIL_CHARS_MAX).toWellFormed(), { cause: error });
       }
     };
     const ms = waitMs(options.timeoutMs ?? Infinity);
@@ -185,7 +185,7 @@ export class Operations {
     const { type } = contract;
     const what = `the ${type} of a start`;
     const [copy, options] = [acceptPayload(data, what, contract), acceptDeliveryOptions(given)];
-    const begin: Begin = async (operation) => {
+    const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation))) return;
       const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, what, contract);
@@ -200,13 +200,13 @@ export class Operations {
    */
   authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
     const { execution, environment } = this.#options;
-    this.steps.refuseInStep('authorize');
+    this.steps.rejectInsideStep('authorize');
     checkArgument('authorize', 'tool', tool, aName);
     checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
     const what = `the input of the tool ${tool}`;
     const data = acceptPayload({ tool, input: input ?? null, approval: options.approval }, what);
     const needsApproval = options.approval !== undefined;
-    const begin: Begin = async (operation) => {
+    const begin: BeginOperation = async (operation) => {
       const { flow, blobs } = environment();
       if (flow === undefined || !(needsApproval || flow.holds?.(agent, TOOL_TYPE, data) === true))
         return void execution.send({ do: 'store', ...operation });
@@ -224,7 +224,7 @@ export class Operations {
   }
 
   #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
-    this.steps.refuseInStep(owner);
+    this.steps.rejectInsideStep(owner);
     checkArgument(owner, 'name', name, aName);
     checkArgument(owner, 'run', run, is.function);
     if (options === undefined) return NO_OPTIONS;
@@ -255,7 +255,7 @@ export class Operations {
   /** Starts a sleep or a signal wait. A wait that starts again keeps its deadline. */
   #wait(kind: 'sleep' | 'signal', name: string, when: () => When, decode: (ending: Ending) => unknown): Promise<unknown> {
     const { execution } = this.#options;
-    const begin: Begin = async (operation, logged) => {
+    const begin: BeginOperation = async (operation, logged) => {
       const deadline = logged?.until === undefined ? {} : { until: logged.until };
       void execution.send({ do: 'wait', ...operation, ...when(), ...deadline });
     };
@@ -263,7 +263,7 @@ export class Operations {
   }
 
   #checkCall(owner: string, contract: Contract): void {
-    this.steps.refuseInStep(owner);
+    this.steps.rejectInsideStep(owner);
     checkArgument(owner, 'contract', contract, aContract);
     const problem = this.#options.environment().flow?.findUncallable(contract) ?? null;
     if (problem !== null) throw asFinal(new InvalidOptionError(`${owner}: ${problem}`));
@@ -289,7 +289,7 @@ export class Operations {
           })
         : undefined;
     const reserve = inner?.options.reserve;
-    const begin: Begin = async (operation, logged) => {
+    const begin: BeginOperation = async (operation, logged) => {
       const { flow, blobs } = environment();
       if (flow?.hasBudget === true && !(await this.steps.admit(operation, reserve))) return;
       // A repeated call skips the results that it already has, and continues the callees that had failed or were cancelled.
@@ -302,7 +302,7 @@ export class Operations {
         const id = logged?.left?.get(index);
         staged.push(isRepeated ? ({ index, data, ...(id === undefined ? {} : { id }) } satisfies RepeatedCall) : data);
       }
-      for (const { part, chars } of partsOf(staged)) void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
+      for (const { part, chars } of splitIntoParts(staged)) void execution.send({ do: 'stage', at: operation.at, list: part }, chars);
       void execution.send({
         do: 'call',
         ...operation,
@@ -313,7 +313,7 @@ export class Operations {
         ...(isRepeated ? { isRepeated } : {}),
       });
     };
-    const decodeEnding: Decode = (ending, parts) => {
+    const decodeEnding: DecodeEnding = (ending, parts) => {
       if (ending.error !== undefined) throw errorFrom(ending.error);
       return decode(ending, parts);
     };
@@ -327,12 +327,12 @@ export class Operations {
   }
 
   #load(stored: Json, what: string, then: (value: Json) => unknown): unknown {
-    return blobOf(stored) === null ? then(stored) : loadPayload(this.#options.environment().blobs, stored, what).then(then);
+    return referencedBlob(stored) === null ? then(stored) : loadPayload(this.#options.environment().blobs, stored, what).then(then);
   }
 }
 
 /** Splits a list into parts that each fit into one request to the actor. */
-export function partsOf(list: readonly Json[]): { readonly part: Json[]; chars: number }[] {
+export function splitIntoParts(list: readonly Json[]): { readonly part: Json[]; chars: number }[] {
   const parts: { readonly part: Json[]; chars: number }[] = [];
   for (const value of list) {
     const chars = JSON.stringify(value).length;
@@ -348,7 +348,7 @@ export function partsOf(list: readonly Json[]): { readonly part: Json[]; chars: 
 }
 
 /** Deterministic random data: 64 hexadecimal digits that depend only on the key and the number of the draw. */
-export function draw(idempotencyKey: string, number: number): string {
+export function deterministicHex(idempotencyKey: string, number: number): string {
   return sha256Hex(`${idempotencyKey} ${number}`);
 }
 

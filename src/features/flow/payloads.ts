@@ -8,16 +8,16 @@ import {
   copyJson,
   InvalidDataError,
   type Json,
-  messageOf,
+  errorMessage,
   PAYLOAD_BYTES_MAX,
   PayloadTooLargeError,
   setField,
   StorageError,
 } from '../../core/kernel/index.ts';
-import { BLOB_FIELD, blobOf, type Contract, type Validator } from '../../core/protocol/index.ts';
+import { BLOB_FIELD, referencedBlob, type Contract, type Validator } from '../../core/protocol/index.ts';
 import { type Blobs, readBlobSync } from '../../runtime/embedded/blobs.ts';
 
-export { blobOf } from '../../core/protocol/index.ts';
+export { referencedBlob } from '../../core/protocol/index.ts';
 
 /** Above this size, the two disk flushes of a blob cost less than the copies in records, journal and memory. */
 const INLINE_CHARS_MAX = 64 * 1024;
@@ -30,13 +30,13 @@ const INLINE_DEPTH_MAX = 56;
 const INLINE_KEYS_MAX = 1000;
 
 type Fields = Readonly<Record<string, Json>>;
-type KeyTerms = Pick<Contract, 'orderingKey' | 'idempotency' | 'user' | 'risk'>;
+type ContractKeys = Pick<Contract, 'orderingKey' | 'idempotency' | 'user' | 'risk'>;
 
 /** A value to store. `what` describes it in errors. The fields that its contract uses as keys stay inline. */
 interface Payload {
   readonly value: Json;
   readonly what: string;
-  readonly contract?: KeyTerms | undefined;
+  readonly contract?: ContractKeys | undefined;
 }
 
 /**
@@ -52,7 +52,7 @@ export function acceptPayload(value: unknown, what: string, validator?: Pick<Val
 }
 
 /** Whether `storePayload` would return the value itself. Lets a hot path skip the promise. */
-export function staysInline(value: Json, contract?: KeyTerms): boolean {
+export function staysInline(value: Json, contract?: ContractKeys): boolean {
   return !hasBlobField(value) && fits(value, contract?.risk === 'gated' ? GATED_CHARS_MAX : INLINE_CHARS_MAX);
 }
 
@@ -61,7 +61,7 @@ export function staysInline(value: Json, contract?: KeyTerms): boolean {
  *
  * @throws StorageError if the blob cannot be written.
  */
-export async function storePayload(blobs: Blobs, value: Json, what: string, contract?: KeyTerms): Promise<Json> {
+export async function storePayload(blobs: Blobs, value: Json, what: string, contract?: ContractKeys): Promise<Json> {
   return staysInline(value, contract) ? value : moveToBlob(blobs, { value, what, contract });
 }
 
@@ -71,22 +71,22 @@ export async function storePayload(blobs: Blobs, value: Json, what: string, cont
  * @throws StorageError with the code `blob-missing` or `blob-damaged`.
  */
 export async function loadPayload(blobs: Pick<Blobs, 'get'>, stored: Json, what: string): Promise<Json> {
-  const blob = blobOf(stored);
+  const blob = referencedBlob(stored);
   if (blob === null) return copyJson(stored, what);
   try {
     return restore(stored, await blobs.get(blob));
   } catch (error) {
-    throw unreadable(what, error);
+    throw unreadableError(what, error);
   }
 }
 
 /** Like `loadPayload`, for the policy gate, which cannot wait. A small value is returned as it is. */
 export function readPayloadSync(blobDirectory: string, stored: Json, what = 'the message'): Json {
-  const blob = blobOf(stored);
+  const blob = referencedBlob(stored);
   try {
     return blob === null ? stored : restore(stored, readBlobSync(blobDirectory, blob));
   } catch (error) {
-    throw unreadable(what, error);
+    throw unreadableError(what, error);
   }
 }
 
@@ -96,9 +96,9 @@ function restore(stored: Json, blob: Buffer): Json {
   return isFields(moved) ? merge(moved, copyJson(kept, 'a stored payload') as Fields) : moved;
 }
 
-function unreadable(what: string, error: unknown): StorageError {
+function unreadableError(what: string, error: unknown): StorageError {
   const code = error instanceof StorageError ? (error.code as 'storage') : 'storage';
-  return new StorageError(`cannot read ${what}: ${messageOf(error)}`, { code, cause: error });
+  return new StorageError(`cannot read ${what}: ${errorMessage(error)}`, { code, cause: error });
 }
 
 async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Promise<Json> {
@@ -119,7 +119,7 @@ async function moveToBlob(blobs: Blobs, { value, what, contract }: Payload): Pro
  * Splits an object into inline and moved fields. It keeps `keys`, then the smallest fields while `space` lasts, and then the
  * small fields of nested objects.
  */
-function split(object: Fields, keys: readonly string[], room: { left: number }, depth = 0): { kept: Fields; moved: Fields } {
+function split(object: Fields, keys: readonly string[], space: { left: number }, depth = 0): { kept: Fields; moved: Fields } {
   const kept: Record<string, Json> = {};
   const moved: Record<string, Json> = {};
   const sized = Object.entries(object).map(([key, value]) => {
@@ -130,12 +130,12 @@ function split(object: Fields, keys: readonly string[], room: { left: number }, 
   for (const { key, value, chars } of sized.toSorted((a, b) => a.chars - b.chars || (a.key < b.key ? -1 : 1))) {
     const nameChars = JSON.stringify(key).length + 4;
     if (keys.includes(key)) setField(kept, key, value);
-    else if (chars <= room.left) {
-      room.left -= chars;
+    else if (chars <= space.left) {
+      space.left -= chars;
       setField(kept, key, value);
-    } else if (isFields(value) && key !== BLOB_FIELD && depth < 4 && nameChars <= room.left) {
-      room.left -= nameChars;
-      const parts = split(value, [], room, depth + 1);
+    } else if (isFields(value) && key !== BLOB_FIELD && depth < 4 && nameChars <= space.left) {
+      space.left -= nameChars;
+      const parts = split(value, [], space, depth + 1);
       setField(kept, key, parts.kept);
       setField(moved, key, parts.moved);
     } else setField(moved, key, value);

@@ -1,20 +1,20 @@
 /** Everything that a flow's handlers and callers need from its host. The real host and the simulation both provide it. */
 import type { Id, Json } from '../../core/kernel/index.ts';
 import type { RecordQuery, StoredRecord } from '../../core/ports/index.ts';
-import type { Contract, Spoken } from '../../core/protocol/index.ts';
+import type { Contract, EnvelopeFields } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
-import { FLOW_ROOM, type Report } from './core/index.ts';
+import { FLOW_ACTOR, type Report } from './core/index.ts';
 import type { TraceSource } from './tracing.ts';
 
 const PAGE = 1_000;
 
 export interface FlowPort {
   /** Sends a message to the flow actor. Resolves with the actor's reply once the message is durably handled. */
-  say<T>(contract: Contract<T>, data: T, spoken?: Partial<Spoken<T>>): Promise<Json>;
+  say<T>(contract: Contract<T>, data: T, options?: Partial<EnvelopeFields<T>>): Promise<Json>;
   /** Resolves once the flow's actor has durably handled these requests of running handlers. */
   report(requests: readonly Report[]): Promise<unknown>;
-  ask(room: string, question: unknown): Promise<unknown>;
-  read(room: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
+  ask(actor: string, question: unknown): Promise<unknown>;
+  read(actor: string, query: RecordQuery): Promise<readonly StoredRecord[]>;
   /** Calls back in a later turn of the event loop, after the pending microtasks. */
   defer(callback: () => void): void;
   /** The time on the wall clock. */
@@ -31,9 +31,9 @@ export interface FlowPort {
 
 /** All records of a table of the flow whose keys start with `prefix`. */
 export async function readAll(port: FlowPort, table: string, prefix: string): Promise<StoredRecord[]> {
-  const records = [...(await port.read(FLOW_ROOM, { table, prefix, limit: PAGE }))];
+  const records = [...(await port.read(FLOW_ACTOR, { table, prefix, limit: PAGE }))];
   for (let full = PAGE; records.length === full; full += PAGE)
     // oxlint-disable-next-line no-await-in-loop -- page by page
-    records.push(...(await port.read(FLOW_ROOM, { table, prefix, after: records.at(-1)!.key, limit: PAGE })));
+    records.push(...(await port.read(FLOW_ACTOR, { table, prefix, after: records.at(-1)!.key, limit: PAGE })));
   return records;
 }

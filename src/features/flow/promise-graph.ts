@@ -7,7 +7,7 @@
  * microtask, or one stretch of synchronous code.
  */
 import { promiseHooks } from 'node:v8';
-import { functionOf, isBuiltIn, syncStack } from './call-sites.ts';
+import { functionLocation, isBuiltIn, syncStack } from './call-sites.ts';
 
 /**
  * How much the value of a wait is wanted.
@@ -147,7 +147,7 @@ export class PromiseGraph {
     if (hasWaited) this.probation.promises = Infinity;
     if (this.probation.promises <= 0) return void root();
     this.isComplete = true;
-    this.turn(true);
+    this.setRecording(true);
     const outer = job;
     job = { graph: this, group: { isDecided: false } };
     const promise = root();
@@ -156,7 +156,7 @@ export class PromiseGraph {
   }
 
   /** Starts or stops recording. The hooks are installed while any graph records. */
-  turn(isOn: boolean): void {
+  setRecording(isOn: boolean): void {
     if (isOn === this.isOn) return;
     this.isOn = isOn;
     graphsOn[isOn ? 'add' : 'delete'](this);
@@ -167,14 +167,14 @@ export class PromiseGraph {
 
   abandon(): void {
     this.isComplete = false;
-    this.turn(false);
+    this.setRecording(false);
   }
 
   /** Adds a wait that the running code has started. Returns the graph that records from now on. */
   addWait(promise: Promise<unknown>): PromiseGraph {
     this.probation.promises = Infinity;
     const graph = this.isOn ? this : new PromiseGraph(this.#handler);
-    graph.turn(true);
+    graph.setRecording(true);
     Stamp.add(promise, graph);
     if (job?.graph !== graph) job = { graph, group: { isDecided: false } };
     return graph;
@@ -188,7 +188,7 @@ export interface Reach {
 }
 
 /** Where the value of a wait would go. */
-export function reachOf(wait: Promise<unknown>): Reach {
+export function findReach(wait: Promise<unknown>): Reach {
   const node = Stamp.of(wait);
   if (node !== undefined && node.followers.length > 0) return reachFrom(node);
   // A wait without subscribers was started early, to be awaited later.
@@ -222,7 +222,7 @@ export function unrecorded<T>(call: () => T): T {
 function reachFrom(start: PromiseNode): Reach {
   const reached = new Set<PromiseNode>();
   let rank = 0;
-  for (const end of endsOf(start, reached)) rank = Math.max(rank, DEMANDS.indexOf(demandAt(end, reached)));
+  for (const end of findEnds(start, reached)) rank = Math.max(rank, DEMANDS.indexOf(demandAt(end, reached)));
   const watch = (onSubscribed: () => void): void => {
     for (const node of reached) (node.watchers ??= new Set()).add(onSubscribed);
   };
@@ -230,7 +230,7 @@ function reachFrom(start: PromiseNode): Reach {
 }
 
 /** The pending promises that get their value from `start` and pass it on to no other. Adds every visited node to `reached`. */
-function endsOf(start: PromiseNode, reached: Set<PromiseNode>): PromiseNode[] {
+function findEnds(start: PromiseNode, reached: Set<PromiseNode>): PromiseNode[] {
   const [ends, seen] = [[] as PromiseNode[], new Set([start])];
   for (const node of seen) {
     reached.add(node);
@@ -254,7 +254,7 @@ function demandAt({ role, graph, group, nearby }: PromiseNode, reached: Set<Prom
   for (let [each, count] = [nearby, 0]; each !== undefined && count < NEARBY_MAX; each = each.earlier, count++) {
     // As with `p-limit`: the manual promise has adopted the wait, and the callback only notes that it has ended.
     if (each.node.isResolved && reached.has(each.node)) return 'forwarded';
-    const isWanted = !each.node.isResolved && endsOf(each.node, reached).length > 0;
+    const isWanted = !each.node.isResolved && findEnds(each.node, reached).length > 0;
     if (isWanted && count === 0) return 'heard';
     if (!isWanted && !each.node.isImmediate && (each.isLikely || !each.node.isResolved)) return 'forwarded';
   }
@@ -299,7 +299,7 @@ function onInit(promise: object, parent: object | undefined): void {
   const executor = stack.findIndex((site, index) => index > 0 && isConstructor(site));
   if (executor > 0) node.inside = calls.get(depth - executor)?.node ?? node.inside;
   if (isBuiltIn(top)) return parent === undefined ? onMade(job, node, stack) : onThen(job, source, node, stack);
-  const code = functionOf(top);
+  const code = functionLocation(top);
   const known = [calls.get(depth), running?.owner].find(
     (call) => call !== undefined && (call.code ?? (parent === undefined || call.node.role === 'manual' ? '' : code)) === code,
   );
@@ -379,7 +379,7 @@ function onResolved(node: PromiseNode, isImmediate: boolean): void {
 
 function noteDecision(running: PromiseNode, resolved: PromiseNode): void {
   const { owner } = running;
-  const isResumed = owner !== undefined && syncStack(onSettled).some((site) => functionOf(site) === owner.code);
+  const isResumed = owner !== undefined && syncStack(onSettled).some((site) => functionLocation(site) === owner.code);
   const subject = isResumed ? owner.node : running;
   if (subject.group !== undefined && subject.inside !== resolved && isDangling(subject)) subject.group.isDecided = true;
 }

@@ -63,12 +63,12 @@ export class Publisher {
   }
 
   write(step: StepOutput | undefined, chunk: unknown): Promise<void> {
-    const text = textOf(chunk, 'a chunk', CHUNK_CHARS_MAX);
+    const text = serializeWithin(chunk, 'a chunk', CHUNK_CHARS_MAX);
     return this.#publish(step, (part) => ({ entry: `[${part},${text}]` }));
   }
 
   setStatus(step: StepOutput | undefined, value: unknown): void {
-    const status = textOf(value, 'the status', STATUS_CHARS_MAX);
+    const status = serializeWithin(value, 'the status', STATUS_CHARS_MAX);
     void this.#publish(step, () => ({ status }));
   }
 
@@ -119,8 +119,8 @@ export class Publisher {
     }
     if (this.#part !== execution.lastEnded) [this.#part, this.#count] = [execution.lastEnded, 0];
     if ((this.#count += 1) <= (execution.log.written.get(this.#part) ?? 0)) return DONE;
-    const room = this.#add({ ...make(this.#part), part: [this.#part, this.#count] });
-    return room === DONE ? room : execution.hold(room);
+    const capacity = this.#add({ ...make(this.#part), part: [this.#part, this.#count] });
+    return capacity === DONE ? capacity : execution.hold(capacity);
   }
 
   #discard(at: number): void {
@@ -135,7 +135,7 @@ export class Publisher {
   }
 }
 
-function textOf(value: unknown, what: string, charsMax: number): string {
+function serializeWithin(value: unknown, what: string, charsMax: number): string {
   try {
     const text = JSON.stringify(acceptPayload(value, what));
     if (text.length > charsMax) throw new PayloadTooLargeError(what, charsMax);

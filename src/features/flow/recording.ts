@@ -4,9 +4,9 @@ import type { RecordWrite } from '../../core/ports/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import {
   type AgentPayload,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   parseStepKey,
-  type Said,
+  type Completed,
   STATE_TABLE,
   type StatePart,
   STEP_TABLE,
@@ -22,14 +22,14 @@ export class Recording {
   /** Call for each journaled commit, in order, after looking at its inputs. */
   feed(writes: readonly RecordWrite[]): void {
     for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ROOM) continue;
-      if (table === STEP_TABLE) apply(this.#logs, ...parseStepKey(key), value);
-      else if (table === STATE_TABLE) apply(this.#states, key.slice(0, -4), Number(key.slice(-3)), value);
+      if (room !== FLOW_ACTOR) continue;
+      if (table === STEP_TABLE) applyWrite(this.#logs, ...parseStepKey(key), value);
+      else if (table === STATE_TABLE) applyWrite(this.#states, key.slice(0, -4), Number(key.slice(-3)), value);
     }
   }
 
   /** The payload of a run, with the state and steps that it saw. Returns null if part of them is older than the journal. */
-  inputOf(agent: string, payload: AgentPayload, outcome: Said): AgentPayload | null {
+  rebuildInput(agent: string, payload: AgentPayload, outcome: Completed): AgentPayload | null {
     if (payload.run === undefined) return payload; // record version 1 had the state in the payload
     const state = [...(this.#states.get((outcome.isFormerState === true ? payload.formerStateOf : payload.stateOf) ?? '') ?? [])];
     const log = [...(this.#logs.get(`${agent}/${payload.message.id}`) ?? [])];
@@ -41,7 +41,7 @@ export class Recording {
 }
 
 /** Whether the value of a `done` outcome is that of a handler which returned. */
-export function isCompletion(value: unknown): value is Said {
+export function isCompletion(value: unknown): value is Completed {
   return typeof value === 'object' && value !== null && 'said' in value;
 }
 
@@ -49,7 +49,7 @@ export function isCompletion(value: unknown): value is Said {
  * The part of an outcome on which a replay has to agree with the record: emitted messages (`said`), state and result. The state
  * is compared as a value, because its stored text also depends on the order of keys.
  */
-export async function decisionsOf(outcome: Said, { stateParts = [] }: AgentPayload, blobs: Blobs): Promise<Json> {
+export async function comparableOutcome(outcome: Completed, { stateParts = [] }: AgentPayload, blobs: Blobs): Promise<Json> {
   const { said, staged, state, memory, result } = outcome;
   const emitted = said.map(({ type, data }) => ({ type, data }));
   const parts = state?.part === undefined ? [] : [...stateParts.slice(0, state.index), state.part];
@@ -58,7 +58,7 @@ export async function decisionsOf(outcome: Said, { stateParts = [] }: AgentPaylo
   return { said: emitted, ...(staged === undefined ? {} : { staged }), ...kept, ...(result === undefined ? {} : { result }) };
 }
 
-function apply(lists: Map<string, string[]>, owner: string, index: number, value: string | null): void {
+function applyWrite(lists: Map<string, string[]>, owner: string, index: number, value: string | null): void {
   const list = lists.get(owner) ?? [];
   if (value !== null) list[index] = value;
   else list.length = Math.min(list.length, index);

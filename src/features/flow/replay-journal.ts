@@ -3,7 +3,7 @@
  */
 import type { CommitsPage, History } from '../../core/ports/history.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
-import { type AgentPayload, FLOW_ROOM, type Said } from './core/index.ts';
+import { type AgentPayload, FLOW_ACTOR, type Completed } from './core/index.ts';
 import { isCompletion, Recording } from './recording.ts';
 
 const LOOK_BACK_MS_MIN = 1000;
@@ -14,7 +14,7 @@ export interface Completion {
   readonly agent: string;
   readonly payload: AgentPayload;
   readonly idempotencyKey: string;
-  readonly said: Said;
+  readonly said: Completed;
 }
 
 export interface CompletionQuery {
@@ -28,7 +28,7 @@ export interface CompletionQuery {
  * Yields the completions in a time range, and null for a run whose input is no longer in the journal. The state and steps of a
  * run may have been written long before the range, so the scan starts earlier and earlier until it covers them all.
  */
-export async function* completionsIn(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
+export async function* readCompletions(history: History, query: CompletionQuery): AsyncGenerator<Completion | null> {
   let start = query.from;
   // oxlint-disable-next-line no-await-in-loop -- each pass decides whether another is needed
   for (let back = LOOK_BACK_MS_MIN; start > 0 && (await lacksInput(history, query, start)); back *= LOOK_BACK_GROWTH)
@@ -51,7 +51,7 @@ async function* scan(
   const begun = new Map<string, string>();
   let recording = new Recording();
   let last = { incarnation: 0, sequence: 0, at: 0 };
-  for await (const { incarnation, sequence, inputs, writes } of commitsOf(history, start, to)) {
+  for await (const { incarnation, sequence, inputs, writes } of readCommits(history, start, to)) {
     const follows = incarnation === last.incarnation ? sequence === last.sequence + 1 : sequence === 1 && last.at >= prunedBefore;
     if (!follows) {
       // There is a gap in the journal, and the missing commits may have replaced what is known so far.
@@ -61,16 +61,16 @@ async function* scan(
     last = { incarnation, sequence, at: inputs.at(-1)?.at ?? last.at };
     for (const { room, input, at } of inputs) {
       if (at >= to) return;
-      if (at < from || room !== FLOW_ROOM || input.kind !== 'activity' || !isChosen(input.key)) continue;
+      if (at < from || room !== FLOW_ACTOR || input.kind !== 'activity' || !isChosen(input.key)) continue;
       if (input.outcome.status !== 'done' || !isCompletion(input.outcome.value)) continue;
-      const [agent, said] = [input.key.slice(0, input.key.indexOf('/')), input.outcome.value];
+      const [agent, outcome] = [input.key.slice(0, input.key.indexOf('/')), input.outcome.value];
       const intent = JSON.parse(begun.get(input.key) ?? 'null') as Pick<Completion, 'payload' | 'idempotencyKey'> | null;
       if (intent?.payload.compensating === true) continue;
-      const payload = intent === null ? null : recording.inputOf(agent, intent.payload, said);
-      yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said };
+      const payload = intent === null ? null : recording.rebuildInput(agent, intent.payload, outcome);
+      yield payload === null ? null : { agent, payload, idempotencyKey: intent!.idempotencyKey, said: outcome };
     }
     for (const { room, table, key, value } of writes) {
-      const item = key.slice(FLOW_ROOM.length + 1);
+      const item = key.slice(FLOW_ACTOR.length + 1);
       if (room !== 'host' || table !== 'activity' || !isChosen(item)) continue;
       if (value === null) begun.delete(item);
       else begun.set(item, value);
@@ -79,7 +79,7 @@ async function* scan(
   }
 }
 
-async function* commitsOf(history: History, from: number, to: number): AsyncGenerator<CommitsPage['commits'][number]> {
+async function* readCommits(history: History, from: number, to: number): AsyncGenerator<CommitsPage['commits'][number]> {
   let cursor: string | null = null;
   do {
     const after: string | null = cursor;

@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { aroundDifference } from '../../core/host/index.ts';
-import { canonicalJson, checkOptions, InvalidOptionError, is, type Json, messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import { canonicalJson, checkOptions, InvalidOptionError, is, type Json, errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
 import { fromHistory, SqliteHistory } from '../../runtime/embedded/store/history.ts';
@@ -16,8 +16,8 @@ import { eitherName } from './aliases.ts';
 import { FLOW_REALM } from './inspect.ts';
 import { offlineBlobs } from './offline.ts';
 import { checkOpenMessages, type OpenDifference, type OpenMessageStore } from './open-messages.ts';
-import { decisionsOf } from './recording.ts';
-import { completionsIn } from './replay-journal.ts';
+import { comparableOutcome } from './recording.ts';
+import { readCompletions } from './replay-journal.ts';
 import type { RunIo } from './run-services.ts';
 
 /** The result of `replayFlow`. */
@@ -116,30 +116,30 @@ export async function replayWith(
   const prunedBefore = await fromHistory<number>((done) => history.prunedBefore(done));
   const sum = { messages: 0, before: '', after: '', differing: 0, missing: 0 };
   let first: FlowDifference | null = null;
-  for await (const completion of completionsIn(history, { ...range, agents: new Set(known.keys()), prunedBefore })) {
+  for await (const completion of readCompletions(history, { ...range, agents: new Set(known.keys()), prunedBefore })) {
     if (completion === null) {
       sum.missing += 1;
       continue;
     }
-    const { agent, payload, idempotencyKey, said } = completion;
+    const { agent, payload, idempotencyKey, said: recorded } = completion;
     const { plan, run } = known.get(agent)!;
-    const edition = next && plan.next !== undefined ? { edition: plan.next.edition } : {};
+    const version = next && plan.next !== undefined ? { edition: plan.next.edition } : {};
     const blobs = offlineBlobs(files);
-    const again = await run(
-      { ...payload, ...edition },
+    const replayed = await run(
+      { ...payload, ...version },
       { ...services, idempotencyKey, signal: new AbortController().signal, blobs },
     ).then(
-      (outcome) => decisionsOf(outcome, payload, blobs),
-      (error: unknown) => ({ threw: messageOf(error) }),
+      (outcome) => comparableOutcome(outcome, payload, blobs),
+      (error: unknown) => ({ threw: errorMessage(error) }),
     );
-    const [expected, actual] = [canonicalJson(await decisionsOf(said, payload, blobs)), canonicalJson(again)];
+    const [expected, actual] = [canonicalJson(await comparableOutcome(recorded, payload, blobs)), canonicalJson(replayed)];
     sum.messages += 1;
     sum.before = sha256Hex(sum.before + expected);
     sum.after = sha256Hex(sum.after + actual);
     if (expected === actual) continue;
     sum.differing += 1;
-    const { id: message, type: took } = payload.message;
-    first ??= { agent, took, message, at: payload.now, ...aroundDifference(expected, actual) };
+    const { id: message, type: inputType } = payload.message;
+    first ??= { agent, took: inputType, message, at: payload.now, ...aroundDifference(expected, actual) };
   }
   const store: OpenMessageStore = {
     host: hostAddress(FLOW_REALM, name).slice('host:'.length),
@@ -153,7 +153,7 @@ export async function replayWith(
 }
 
 /** The agents that a module exports, alone or in lists. Rejects as `import` does. */
-export async function agentsIn(file: string): Promise<readonly Agent[]> {
+export async function importAgents(file: string): Promise<readonly Agent[]> {
   const exported = Object.values((await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>);
   return [...new Set(exported.flat().filter(isAgent))];
 }

@@ -31,8 +31,8 @@ export class RunEnvironment {
     this.#timeoutMs = timeoutMs;
     this.signal = new RunSignal(io.signal, flow?.isCancelled ?? ((): boolean => false));
     this.blobs = {
-      put: (content) => this.despiteStorage(() => blobs.put(content)),
-      get: (ref) => this.despiteStorage(() => blobs.get(ref)),
+      put: (content) => this.retryOnStorageFailure(() => blobs.put(content)),
+      get: (ref) => this.retryOnStorageFailure(() => blobs.get(ref)),
     };
   }
 
@@ -79,9 +79,9 @@ export class RunEnvironment {
    * Retries a task with backoff for as long as Skein's own storage fails, so that the failure costs the message neither an
    * attempt nor finished work.
    */
-  async despiteStorage<T>(
+  async retryOnStorageFailure<T>(
     task: () => T | Promise<T>,
-    isFailure: (error: unknown) => boolean = isPassingStorageError,
+    isFailure: (error: unknown) => boolean = isTransientStorageError,
   ): Promise<T> {
     const { flow, io } = this;
     for (let failures = 0; ; failures++) {
@@ -99,6 +99,6 @@ export class RunEnvironment {
   }
 }
 
-function isPassingStorageError(error: unknown): boolean {
+function isTransientStorageError(error: unknown): boolean {
   return error instanceof StorageError && (error.code === 'storage' || error.code === 'disk-full');
 }

@@ -8,11 +8,11 @@ import {
   InvalidDataError,
   InvalidOptionError,
   type Json,
-  messageOf,
+  errorMessage,
   sha256Hex,
   SkeinError,
 } from '../../core/kernel/index.ts';
-import { aContract, blobOf, type Contract } from '../../core/protocol/index.ts';
+import { aContract, referencedBlob, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
@@ -27,14 +27,14 @@ import {
   findUndeclared,
   type FlowAgent,
   type RunOutcome,
-  type Said,
+  type Completed,
 } from './core/index.ts';
 import type { Pause } from './execution-types.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
 import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
-import { draw, Operations, partsOf } from './operations.ts';
+import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { Publisher } from './publisher.ts';
 import { RunEnvironment } from './run-environment.ts';
@@ -60,25 +60,25 @@ interface Definition {
 export async function runHandler(agent: Definition, payload: AgentPayload, io: RunIo, flow?: FlowServices): Promise<RunOutcome> {
   const closers: (() => Promise<void>)[] = [];
   try {
-    const runtime = flow?.runtime ?? runtimeOf(agent.plan, (close) => void closers.push(close));
+    const runtime = flow?.runtime ?? createAgentRuntime(agent.plan, (close) => void closers.push(close));
     return await (flow?.suspended?.resume(payload, io, flow) ?? new HandlerRun(agent, payload, io, flow).run(runtime));
   } catch (error) {
-    throw failureOf({ is: 'threw', error });
+    throw toActivityError({ is: 'threw', error });
   } finally {
     if (closers.length > 0) await Promise.allSettled(closers.map(async (close) => await close()));
   }
 }
 
-export function runtimeOf(
+export function createAgentRuntime(
   { name, says, offers = [], budget, perKey, maxCostUsd }: FlowAgent,
   onClose: AgentRuntime['onClose'],
-  ofFlow?: Budget,
+  flowBudget?: Budget,
 ): AgentRuntime {
   return {
     name,
     outputs: says,
     offers,
-    hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? ofFlow?.usd) !== undefined,
+    hasDollarBudget: (maxCostUsd ?? budget?.usd ?? perKey?.budget?.usd ?? flowBudget?.usd) !== undefined,
     onClose,
   };
 }
@@ -86,7 +86,7 @@ export function runtimeOf(
 /**
  * Converts what a run threw into an `ActivityError`. If a step has used up its own attempts, the handler is not retried either.
  */
-function failureOf({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>): unknown {
+function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>): unknown {
   try {
     if (error instanceof ActivityError) return error;
   } catch {
@@ -102,7 +102,7 @@ function failureOf({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' 
     ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
   };
   const retryable = !isFinal(error) && failed?.error?.isExhausted !== true;
-  return new ActivityError(messageOf(error), { retryable, cause: error, data: failure as unknown as Json });
+  return new ActivityError(errorMessage(error), { retryable, cause: error, data: failure as unknown as Json });
 }
 
 class HandlerRun implements SuspendedRun {
@@ -166,7 +166,7 @@ class HandlerRun implements SuspendedRun {
     const writing = this.#publisher.takeOver();
     if (writing !== null) await writing;
     const following = this.#link.follow(this.#execution.receive);
-    if (following !== null) await following.catch(interrupted);
+    if (following !== null) await following.catch(throwInterrupted);
     if (compensating !== true) this.#publisher.discardUnfinished();
     const { unknownStep } = this.#execution.log;
     if (unknownStep !== null)
@@ -176,10 +176,10 @@ class HandlerRun implements SuspendedRun {
     const state = await this.#readState();
     // The inline fields of a message with a blob come back sorted from the store, so sort them in every run.
     const data =
-      blobOf(message.data) === null
+      referencedBlob(message.data) === null
         ? copyJson(message.data, message.type)
         : await loadPayload(blobs, JSON.parse(canonicalJson(message.data)) as Json, message.type);
-    if (blobOf(message.data) !== null || io.isCheck === true) this.#checkInput(data);
+    if (referencedBlob(message.data) !== null || io.isCheck === true) this.#checkInput(data);
     const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
     const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
@@ -207,8 +207,8 @@ class HandlerRun implements SuspendedRun {
     if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
     const writing = io.signal.aborted ? null : this.#publisher.flush();
     if (writing !== null) await writing;
-    if (end.is === 'threw') throw failureOf(end);
-    if (end.is === 'lost') interrupted(end.error);
+    if (end.is === 'threw') throw toActivityError(end);
+    if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
       if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
       if (this.#canContinue && this.#execution.log.length >= KEPT_FROM_ENTRIES) flow.keep(this);
@@ -218,7 +218,7 @@ class HandlerRun implements SuspendedRun {
     const outcome = await this.#complete(end.value);
     if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;
     io.signal.throwIfAborted();
-    await Promise.all(this.#beforeCommit.map((task) => environment.despiteStorage(task)));
+    await Promise.all(this.#beforeCommit.map((task) => environment.retryOnStorageFailure(task)));
     return outcome;
   }
 
@@ -237,9 +237,9 @@ class HandlerRun implements SuspendedRun {
   async #readState(): Promise<unknown> {
     const { stateOf, formerStateOf, stateParts, memory } = this.#payload;
     const { flow, blobs } = this.#environment;
-    let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(interrupted));
+    let parts = stateParts ?? (stateOf === undefined ? undefined : await flow?.readState(stateOf).catch(throwInterrupted));
     if (parts?.length === 0 && formerStateOf !== undefined && flow !== undefined) {
-      parts = await flow.readState(formerStateOf).catch(interrupted);
+      parts = await flow.readState(formerStateOf).catch(throwInterrupted);
       this.#isFormerState = parts.length > 0;
     }
     if (parts !== undefined) this.#storedState = await readState(blobs, parts, this.#stateName);
@@ -269,7 +269,7 @@ class HandlerRun implements SuspendedRun {
     const isReplay = flow === undefined && dry !== true;
     const emit = (contract: Contract, value: unknown): void => this.#emit(contract, value);
     const setState = (value: unknown): void => {
-      operations.steps.refuseInStep('setState');
+      operations.steps.rejectInsideStep('setState');
       try {
         this.#newState = value === undefined ? undefined : encodeValue(value, this.#stateName);
       } catch (error) {
@@ -321,7 +321,7 @@ class HandlerRun implements SuspendedRun {
       forget: () => needsFleet('forget'),
       flag: (flag) => (dry === true && typeof flag === 'object' ? Promise.resolve(flag.default) : needsFleet('flag', 'flags')),
       random: () => Number.parseInt(this.#draw().slice(0, 13), 16) / 2 ** 52,
-      uuid: () => uuidOf(this.#draw()),
+      uuid: () => formatUuid(this.#draw()),
       busy: (promise) => this.#execution.hold(promise),
       message: { ...message, data, approvals: [...message.approvals] },
       now,
@@ -360,7 +360,7 @@ class HandlerRun implements SuspendedRun {
 
   #emit(contract: Contract, data: unknown): void {
     const { name, says } = this.#plan;
-    this.#operations.steps.refuseInStep('emit');
+    this.#operations.steps.rejectInsideStep('emit');
     checkArgument('emit', 'contract', contract, aContract);
     const declared = says.find(({ type }) => type === contract.type);
     if (declared === undefined) throw new InvalidDataError(findUndeclared(this.#plan, contract.type)!);
@@ -391,7 +391,7 @@ class HandlerRun implements SuspendedRun {
         const state = await stateChange(blobs, NO_STATE, encoded, this.#stateName);
         const request = { do: 'checkpoint', state, parts: this.#storedState.parts, spend: acceptSpend(spend), notes } as const;
         if (!(await this.#execution.send(request, JSON.stringify(request).length)))
-          interrupted('its checkpoint was not committed');
+          throwInterrupted('its checkpoint was not committed');
         const text = JSON.stringify(encoded);
         this.#storedState = encoded === null ? NO_STATE : { text, parts: 1, chars: text.length };
         if ((spend.usd ?? 0) + (spend.tokens ?? 0) > 0) flow?.trace?.spend(request.spend);
@@ -402,31 +402,31 @@ class HandlerRun implements SuspendedRun {
   /** The next deterministic random value. A step has a sequence of its own, because a replay skips it. */
   #draw(): string {
     const { scope } = this.#operations.steps;
-    return scope === null ? draw(this.#idempotencyKey, this.#draws++) : draw(scope.step.idempotencyKey, scope.draws++);
+    return scope === null ? deterministicHex(this.#idempotencyKey, this.#draws++) : deterministicHex(scope.step.idempotencyKey, scope.draws++);
   }
 
-  async #complete(returned: unknown): Promise<Said> {
+  async #complete(returned: unknown): Promise<Completed> {
     const [{ blobs, flow, io }, { name }, stored] = [this.#environment, this.#plan, this.#storedState];
-    const result = this.#resultOf(returned);
-    let said: Emitted[] = [];
+    const result = this.#acceptResult(returned);
+    let emitted: Emitted[] = [];
     for (const { contract, data } of this.#emitted.splice(0)) {
       const { type } = contract;
       // oxlint-disable-next-line no-await-in-loop -- one large buffer at a time
       const one = { type, data: staysInline(data, contract) ? data : await storePayload(blobs, data, type, contract) };
-      said.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
+      emitted.push(flow?.holds?.(name, type, data) === true ? { ...one, held: true } : one);
     }
-    const count = said.length;
+    const count = emitted.length;
     let digest = '';
-    if (io.dry !== true && this.#payload.run !== undefined && said.length > UNSTAGED_MAX) {
-      const parts = partsOf(said as unknown as Json[]);
-      said = parts.pop()!.part as unknown as Emitted[];
+    if (io.dry !== true && this.#payload.run !== undefined && emitted.length > UNSTAGED_MAX) {
+      const parts = splitIntoParts(emitted as unknown as Json[]);
+      emitted = parts.pop()!.part as unknown as Emitted[];
       for (const { part } of parts) digest = sha256Hex(digest + canonicalJson(part));
       await Promise.all(
         parts.map(({ part, chars }) => this.#link.request({ do: 'stage', at: EMITTED, list: part }, chars)),
-      ).catch(interrupted);
+      ).catch(throwInterrupted);
     }
-    const done: { -readonly [K in keyof Said]: Said[K] } = { said };
-    if (count > said.length) done.staged = { count: count - said.length, digest };
+    const done: { -readonly [K in keyof Completed]: Completed[K] } = { said: emitted };
+    if (count > emitted.length) done.staged = { count: count - emitted.length, digest };
     if (stored.parts > 0) done.stateParts = stored.parts;
     if (this.#isFormerState) done.isFormerState = true;
     if (this.#newState !== undefined) {
@@ -450,7 +450,7 @@ class HandlerRun implements SuspendedRun {
     return more > 0 ? [...names.slice(0, AUDITED_STEPS_MAX), `and ${more} more`] : names;
   }
 
-  #resultOf(returned: unknown): Json {
+  #acceptResult(returned: unknown): Json {
     const { message, hasResult } = this.#payload;
     const offered = this.#plan.offers?.find(({ type }) => type === message.type);
     if (offered !== undefined) return acceptPayload(returned ?? null, `the result of ${message.type}`, offered.result);
@@ -464,8 +464,8 @@ class HandlerRun implements SuspendedRun {
 }
 
 /** Ends a run because the host has reloaded or cannot store anything. The run is repeated, and uses up no attempt. */
-function interrupted(error: unknown): never {
-  throw new InterruptedError(`a step could not be stored or read: ${messageOf(error)}`);
+function throwInterrupted(error: unknown): never {
+  throw new InterruptedError(`a step could not be stored or read: ${errorMessage(error)}`);
 }
 
 function needsFleet(method: string, part = 'memory'): never {
@@ -478,7 +478,7 @@ function notRecorded(name: string): never {
   throw asFinal(new Error(`step "${name}" has no recorded result`));
 }
 
-function uuidOf(hex: string): string {
+function formatUuid(hex: string): string {
   const variant = '89ab'[Number.parseInt(hex[16]!, 16) % 4]!;
   return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-4${hex.slice(13, 16)}-${variant}${hex.slice(17, 20)}-${hex.slice(20, 32)}`;
 }

@@ -2,7 +2,7 @@
  * The dependencies of one run of a handler. `RunIo` is always given. `FlowServices` is given only within a running flow, and not
  * in a replay or a fuzz test.
  */
-import type { Json, PassingMap } from '../../core/kernel/index.ts';
+import type { Json, HighChurnMap } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from './context.ts';
@@ -55,7 +55,7 @@ export interface FlowServices {
    */
   readonly confirmReservation: (() => Promise<boolean>) | undefined;
   /** By idempotency key: the results of this message's steps that the store has not confirmed. Null stands for `undefined`. */
-  readonly unstored: Pick<PassingMap<string, string | null>, 'get' | 'set' | 'delete'>;
+  readonly unstored: Pick<HighChurnMap<string, string | null>, 'get' | 'set' | 'delete'>;
   /** The handler as the last run left it, if it has stayed in memory. */
   readonly suspended: SuspendedRun | undefined;
   readonly keep: (suspended: SuspendedRun) => void;

@@ -12,7 +12,7 @@ import { activeTrace } from '../../platform/tracing/spans.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 import { NAME_UNITS_MAX } from '../../core/protocol/limits.ts';
 import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
-import { type InputOptions, subjectWith } from './core/input-options.ts';
+import { type InputOptions, encodeInputOptions } from './core/input-options.ts';
 
 const ID_CHARS_MAX = 200;
 const PRIORITY_MAX = 1_000_000;
@@ -115,7 +115,7 @@ export function toSendOptions({ name, ...others }: InputOptions = {}): SendOptio
  * The own id of the message whose sender chose the id `name`. Like every input's id in a cluster, it ends with the partition that
  * keeps its result.
  */
-export function idOfName(name: string, partition = 0): Id {
+export function deriveMessageId(name: string, partition = 0): Id {
   return (sha256Hex(`message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
 }
 
@@ -131,7 +131,7 @@ function inputOptions(owner: string, { id, attributes, delayMs, at, priority, us
   }).filter(([, value]) => value !== undefined);
   if (fields.length === 0) return undefined;
   const options: InputOptions = Object.fromEntries(fields);
-  const { length } = subjectWith(options);
+  const { length } = encodeInputOptions(options);
   if (length <= NAME_UNITS_MAX) return options;
   throw new InvalidOptionError(
     `${owner}: the options have ${length} characters as JSON, and the limit is ${NAME_UNITS_MAX}: let the handler set some attributes with ctx.setAttributes()`,

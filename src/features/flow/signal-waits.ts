@@ -7,9 +7,9 @@
  * race. If nothing visible follows, the signal is "spare", and is taken back when another wait needs it.
  */
 import { NonDeterminismError } from '../../core/kernel/index.ts';
-import { type Ended, type Logged, operationOf, type StepLog, type StepRequest } from './core/index.ts';
-import type { ExecutionOptions, Started } from './execution-types.ts';
-import { type Demand, PromiseGraph, reachOf } from './promise-graph.ts';
+import { type EndedEntry, type LoggedOperation, operationIdentity, type StepLog, type StepRequest } from './core/index.ts';
+import type { ExecutionOptions, StartedOperation } from './execution-types.ts';
+import { type Demand, PromiseGraph, findReach } from './promise-graph.ts';
 
 /** The part of `Execution` that its waits use. */
 interface Execution {
@@ -22,7 +22,7 @@ interface Execution {
 }
 
 interface Spare {
-  readonly entry: Ended;
+  readonly entry: EndedEntry;
   readonly demand: Demand;
   isTakenBack?: true;
 }
@@ -36,11 +36,11 @@ export class SignalWaits {
   readonly #options: ExecutionOptions;
   readonly #onChange: () => void;
   /** The waits that have not ended. */
-  readonly #waits = new Set<Started>();
+  readonly #waits = new Set<StartedOperation>();
   /** The dormant waits that may be wanted again. */
-  readonly #toReview = new Set<Started>();
-  readonly #spares = new Map<Started, Spare>();
-  #onTrial: Started | null = null;
+  readonly #toReview = new Set<StartedOperation>();
+  readonly #spares = new Map<StartedOperation, Spare>();
+  #onTrial: StartedOperation | null = null;
 
   constructor(execution: Execution, options: ExecutionOptions, onChange: () => void) {
     this.graph = new PromiseGraph(options.handler);
@@ -54,21 +54,21 @@ export class SignalWaits {
     return this.graph.isOn && !this.graph.isComplete;
   }
 
-  add(wait: Started): void {
+  add(wait: StartedOperation): void {
     this.graph = this.graph.addWait(wait.promise);
     this.#waits.add(wait);
   }
 
   /** Call when the handler has started an operation. `logged` is set if an earlier run started it too. */
-  noteStart({ kind, name }: Started, logged: Logged | undefined): void {
+  noteStart({ kind, name }: StartedOperation, logged: LoggedOperation | undefined): void {
     if (this.#onTrial !== null) this.#spares.delete(this.#onTrial);
     if (kind !== 'signal' || logged === undefined || logged.state === 'void') return;
     for (const wait of this.#spares.keys()) if (wait.name === name) this.#spares.delete(wait);
   }
 
   /** Whether the wait receives the entry that has ended it. If not, its signal is given back. `entry` is null for an error. */
-  accept(wait: Started, entry: Ended | null): boolean {
-    const reach = entry?.value !== undefined && this.#waits.has(wait) ? reachOf(wait.promise) : null;
+  accept(wait: StartedOperation, entry: EndedEntry | null): boolean {
+    const reach = entry?.value !== undefined && this.#waits.has(wait) ? findReach(wait.promise) : null;
     // If the log continues, an earlier run has delivered the signal, and may have acted on it.
     if (reach?.demand === 'lost' && !this.#execution.isBehindLog) {
       wait.state = 'dormant';
@@ -89,13 +89,13 @@ export class SignalWaits {
   }
 
   /** Call once the microtasks have run. Returns the wait that was on trial if the handler has to run again. */
-  endTrial(): Started | null {
+  endTrial(): StartedOperation | null {
     const tried = this.#onTrial;
     this.#onTrial = this.graph.onResolved = null;
     if (tried === null || this.#execution.isBehindLog) return null;
     const demand = this.#spares.get(tried)?.demand ?? 'heard';
-    const isNeeded = (wait: Started): boolean => wait.state === 'open' && wait.name === tried.name && isWanted(wait);
-    return demand !== 'heard' && [...this.#waits].some(isNeeded) && this.passOn(tried.name) !== null ? tried : null;
+    const isNeeded = (wait: StartedOperation): boolean => wait.state === 'open' && wait.name === tried.name && isWanted(wait);
+    return demand !== 'heard' && [...this.#waits].some(isNeeded) && this.reclaimSpares(tried.name) !== null ? tried : null;
   }
 
   /**
@@ -103,23 +103,23 @@ export class SignalWaits {
    * has to run again from the top: `after` that wait has begun, or `before`, if only a recorded run can tell whether the signals
    * are spare.
    */
-  passOn(name: string): 'before' | 'after' | null {
+  reclaimSpares(name: string): 'before' | 'after' | null {
     const { canRestart } = this.#execution;
-    let isPassed = false;
+    let isReclaimed = false;
     for (const [wait, spare] of this.#spares) {
       if (wait.name !== name) continue;
       this.#spares.delete(wait);
       if (spare.demand === 'unknown' && this.needsReplay && canRestart) return 'before';
       if (spare.demand === 'unknown' || spare.demand === 'heard') this.#warn(name);
       else {
-        isPassed = spare.isTakenBack = this.#execution.isSpoiled = true;
+        isReclaimed = spare.isTakenBack = this.#execution.isSpoiled = true;
         this.#giveBack(wait, spare.entry, ['lost', 'forwarded']);
       }
     }
-    return isPassed && canRestart ? 'after' : null;
+    return isReclaimed && canRestart ? 'after' : null;
   }
 
-  review(wait: Started): void {
+  review(wait: StartedOperation): void {
     this.#toReview.add(wait);
     this.#onChange();
   }
@@ -128,14 +128,14 @@ export class SignalWaits {
    * Reopens and returns the dormant waits that are wanted again. This is put off while the handler is catching up with its log,
    * because they may lose their races again.
    */
-  wake(): Started[] {
+  wake(): StartedOperation[] {
     const { log, isBehindLog } = this.#execution;
-    const woken: Started[] = [];
+    const woken: StartedOperation[] = [];
     for (const wait of isBehindLog && log.undelivered.size > 0 ? [] : this.#toReview) {
       this.#toReview.delete(wait);
       if (wait.state !== 'dormant' || log.operations.get(wait.at)!.state !== 'dormant') continue;
       if (isWanted(wait)) woken.push(Object.assign(wait, { state: 'open' } as const));
-      else reachOf(wait.promise).watch(() => this.review(wait));
+      else findReach(wait.promise).watch(() => this.review(wait));
     }
     return woken;
   }
@@ -144,11 +144,11 @@ export class SignalWaits {
    * Gives a wait's signal back to the actor. Other waits with one of these demands are withdrawn, because a signal that passed
    * through them would be overtaken by the next.
    */
-  #giveBack(wait: Started, { value, isDirect }: Ended, demands: readonly Demand[]): void {
+  #giveBack(wait: StartedOperation, { value, isDirect }: EndedEntry, demands: readonly Demand[]): void {
     const lost = [...this.#waits]
-      .filter(({ state, name, promise }) => state === 'open' && name === wait.name && demands.includes(reachOf(promise).demand))
+      .filter(({ state, name, promise }) => state === 'open' && name === wait.name && demands.includes(findReach(promise).demand))
       .map(({ at }) => at);
-    const request = { do: 'return', ...operationOf(wait), value: value!, isDirect: isDirect === true, lost } as const;
+    const request = { do: 'return', ...operationIdentity(wait), value: value!, isDirect: isDirect === true, lost } as const;
     void this.#execution.send(request, JSON.stringify(value).length + 8 * lost.length);
   }
 
@@ -164,13 +164,13 @@ export class SignalWaits {
   }
 }
 
-function reuseError({ name }: Started): Error {
+function reuseError({ name }: StartedOperation): Error {
   return new NonDeterminismError(
     `NonDeterminismError: waitForSignal ${JSON.stringify(name)} is awaited again after it had lost a hand-written race, but its signal has gone to a later wait; use Promise.race`,
   );
 }
 
-function isWanted({ promise }: Started): boolean {
-  const { demand } = reachOf(promise);
+function isWanted({ promise }: StartedOperation): boolean {
+  const { demand } = findReach(promise);
   return demand !== 'lost' && demand !== 'forwarded';
 }

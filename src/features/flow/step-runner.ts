@@ -4,12 +4,12 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
-import { blobOf } from '../../core/protocol/index.ts';
+import { referencedBlob } from '../../core/protocol/index.ts';
 import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
 import type { Step, StepOptions } from './context.ts';
-import type { AgentPayload, Logged, ModelNote, Operation, Spend, StepNote, StoredError } from './core/index.ts';
-import type { Begin } from './execution-types.ts';
+import type { AgentPayload, LoggedOperation, ModelNote, Operation, Spend, StepNote, StoredError } from './core/index.ts';
+import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
@@ -94,7 +94,7 @@ export class StepRunner {
    * Throws if called inside a step. A stored step does not run again, so whatever it did to the context would be missing from
    * later runs.
    */
-  refuseInStep(what: string): void {
+  rejectInsideStep(what: string): void {
     const { scope } = this;
     if (scope !== null)
       throw asFinal(new InvalidOptionError(`${what} cannot be used inside step "${scope.name}": move it after the step`));
@@ -176,13 +176,13 @@ export class StepRunner {
     const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
       if (error !== undefined) throw errorFrom(error);
       if (value === undefined) return undefined;
-      return blobOf(value) === null ? parse(value) : loadPayload(environment().blobs, value, resultName(name)).then(parse);
+      return referencedBlob(value) === null ? parse(value) : loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
-    const begin: Begin = (operation, logged) => this.#attempt(plan, operation, logged);
+    const begin: BeginOperation = (operation, logged) => this.#attempt(plan, operation, logged);
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
-  async #attempt(plan: StepPlan, operation: Operation, logged: Logged | undefined): Promise<void> {
+  async #attempt(plan: StepPlan, operation: Operation, logged: LoggedOperation | undefined): Promise<void> {
     const { execution, publisher } = this.#options;
     const environment = this.#options.environment();
     const { flow } = environment;
@@ -253,17 +253,17 @@ export class StepRunner {
     const trace = environment.flow?.trace ?? null;
     const scoped = (): unknown => scopes.run({ runner: this, name, step, output, draws: 0 }, run, step);
     const call = (): Promise<unknown> =>
-      environment.despiteStorage(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
+      environment.retryOnStorageFailure(() => (trace === null ? scoped() : trace.step(name, scoped)), isStorageFailure);
     if (timeout === null) return call();
     const restore = environment.extend(timeoutMs!);
-    const { promise: late, reject } = Promise.withResolvers<never>();
+    const { promise: timedOut, reject } = Promise.withResolvers<never>();
     const expire = (): void => {
       const error = new TimeoutError(`step "${name}" did not finish within ${timeoutMs} ms`);
       reject(error);
       timeout.abort(error);
     };
     const cancel = timeoutMs === Infinity ? null : environment.after(timeoutMs!, expire);
-    return Promise.race([call(), late]).finally(() => {
+    return Promise.race([call(), timedOut]).finally(() => {
       cancel?.();
       restore();
     });

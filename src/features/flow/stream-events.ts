@@ -63,7 +63,7 @@ export function messageStream<T>(
   events: () => AsyncIterable<StreamEvent<T>>,
   failure: (end: EndEvent) => Error,
 ): MessageStream<T> {
-  const textOf = ({ data }: ChunkEvent<T>): string => (typeof data === 'string' ? data : '');
+  const chunkText = ({ data }: ChunkEvent<T>): string => (typeof data === 'string' ? data : '');
   /** After each event, yields the chunks that are not discarded, and the chunk that the event has added, if any. */
   async function* follow(): AsyncGenerator<readonly [kept: readonly ChunkEvent<T>[], added?: ChunkEvent<T>]> {
     let kept: ChunkEvent<T>[] = [];
@@ -83,11 +83,11 @@ export function messageStream<T>(
   return {
     [Symbol.asyncIterator]: () => events()[Symbol.asyncIterator](),
     chunks: async () => (await final()).map(({ data }) => data),
-    text: async () => (await final()).map(textOf).join(''),
+    text: async () => (await final()).map(chunkText).join(''),
     async *texts() {
       let text = '';
       for await (const [kept, added] of follow()) {
-        const next = added === undefined ? kept.map(textOf).join('') : text + textOf(added);
+        const next = added === undefined ? kept.map(chunkText).join('') : text + chunkText(added);
         if (next.length !== text.length) yield (text = next);
       }
     },

@@ -13,7 +13,7 @@ import {
   SkeinError,
 } from '../../core/kernel/index.ts';
 import type { StreamEntry } from './core/index.ts';
-import { type MessageAccess, type MessagePart, Stop } from './message-access.ts';
+import { type MessageAccess, type MessagePart, StopToken } from './message-access.ts';
 import { aMessageId } from './send-options.ts';
 import { type EndEvent, messageStream, type MessageStream, type StreamEvent, type StreamOptions } from './stream-events.ts';
 
@@ -32,7 +32,7 @@ export function openStream<T>(access: MessageAccess, id: string, options: Stream
   const copy = { ...options };
   const failure = ({ state, error = '' }: EndEvent): Error =>
     new (state === 'cancelled' ? CancelledError : MessageFailedError)(error);
-  return messageStream(() => eventsOf(access, id, copy) as AsyncIterable<StreamEvent<T>>, failure);
+  return messageStream(() => readEvents(access, id, copy) as AsyncIterable<StreamEvent<T>>, failure);
 }
 
 export function unknownMessage(id: string): SkeinError {
@@ -43,13 +43,13 @@ export function unknownMessage(id: string): SkeinError {
 }
 
 /** Yields the events of a stream until its message has ended. A cursor is `<batch number>.<index in the batch>`. */
-async function* eventsOf(
+async function* readEvents(
   access: MessageAccess,
   id: string,
   { after, agent, signal }: StreamOptions,
 ): AsyncGenerator<StreamEvent> {
   const [first = 1, seen = -1] = after?.split('.').map(Number) ?? [];
-  const stop = new Stop();
+  const stop = new StopToken();
   signal?.throwIfAborted();
   signal?.addEventListener('abort', stop.stop);
   try {
@@ -64,15 +64,15 @@ async function* eventsOf(
         last += 1;
         for (const [index, entry] of (JSON.parse(text) as StreamEntry[]).entries()) {
           signal?.throwIfAborted();
-          if (last > first || index > seen) yield eventOf(entry, `${last}.${index}`);
+          if (last > first || index > seen) yield toStreamEvent(entry, `${last}.${index}`);
         }
       }
       signal?.throwIfAborted();
       if (page!.length > 0) continue;
-      const hadEnded = endOf(part) !== null && checked === last;
+      const hadEnded = toEndEvent(part) !== null && checked === last;
       // oxlint-disable-next-line no-await-in-loop -- once, unless the message is on its way between partitions
       part = choosePart(id, await access.parts(part.id), part.agent);
-      const end = endOf(part);
+      const end = toEndEvent(part);
       if (end !== null && (part.batches ?? 0) <= last) return yield end;
       if (end !== null && hadEnded) throw unknownMessage(id);
       // oxlint-disable-next-line no-await-in-loop -- as above
@@ -92,13 +92,13 @@ function choosePart(id: string, parts: readonly MessagePart[], agent: string | u
   throw new InvalidOptionError(`stream: the message ${JSON.stringify(id)} goes to ${names}: pass one of them as "agent"`);
 }
 
-function eventOf(entry: StreamEntry, cursor: string): StreamEvent {
+function toStreamEvent(entry: StreamEntry, cursor: string): StreamEvent {
   return entry.length === 2
     ? { type: 'chunk', cursor, part: entry[0], data: entry[1] }
     : { type: 'discard', cursor, part: entry[0] };
 }
 
-function endOf({ state, error }: MessagePart): EndEvent | null {
+function toEndEvent({ state, error }: MessagePart): EndEvent | null {
   if (state !== 'completed' && state !== 'failed' && state !== 'cancelled') return null;
   return { type: 'end', state, ...(error && { error: error.message }) };
 }

@@ -4,8 +4,8 @@
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
-import { CHUNK_TABLE, chunkKey, FLOW_ROOM, ITEM_TABLE, type OpenPart, parseChunkKey } from './core/index.ts';
-import type { Stop, StreamCursor, StreamPage } from './message-access.ts';
+import { CHUNK_TABLE, chunkKey, FLOW_ACTOR, ITEM_TABLE, type OpenPart, parseChunkKey } from './core/index.ts';
+import type { StopToken, StreamCursor, StreamPage } from './message-access.ts';
 import { loadPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
 
@@ -42,7 +42,7 @@ export class StreamTails {
    * Waits until there is a batch after the cursor, or the agent has finished the message. Resolves with null if `stop` is stopped
    * first.
    */
-  async read({ id, agent, after }: StreamCursor, stop: Stop): Promise<StreamPage | null> {
+  async read({ id, agent, after }: StreamCursor, stop: StopToken): Promise<StreamPage | null> {
     const key = `${agent}/${id}`;
     while (!stop.isStopped) {
       const tail = this.#tails.get(key) ?? this.#follow(key, id, agent);
@@ -63,7 +63,7 @@ export class StreamTails {
     if (this.#tails.size === 0) return;
     if (loaded) for (const key of this.#tails.keys()) this.#drop(key);
     for (const { room, table, key, value } of writes) {
-      if (room !== FLOW_ROOM) continue;
+      if (room !== FLOW_ACTOR) continue;
       if (table === CHUNK_TABLE && value !== null) this.#append(...parseChunkKey(key), value);
       else if (table === ITEM_TABLE && value === null) this.#drop(key);
     }
@@ -78,7 +78,7 @@ export class StreamTails {
     const tail: Tail = { ready: null, last: 0, isOpen: true, recent: [], chars: 0, waiters: new Set(), usedAt: 0 };
     const drop = (): void => void (this.#tails.get(key) === tail && this.#drop(key));
     const load = async (): Promise<void> => {
-      const parts = (await this.#port.ask(FLOW_ROOM, { ask: 'parts', id })) as readonly OpenPart[];
+      const parts = (await this.#port.ask(FLOW_ACTOR, { ask: 'parts', id })) as readonly OpenPart[];
       const part = parts.find((one) => one.agent === agent && one.remote === undefined);
       if (part === undefined) drop();
       else if ((part.view?.batches ?? 0) > tail.last) this.#skipTo(tail, part.view!.batches!);
@@ -116,7 +116,7 @@ export class StreamTails {
 
   async #readStored(key: string, after: number): Promise<StreamPage> {
     const query = { table: CHUNK_TABLE, prefix: `${key}/`, after: chunkKey(key, after), limit: PAGE_BATCHES_MAX };
-    const records = await this.#port.read(FLOW_ROOM, query);
+    const records = await this.#port.read(FLOW_ACTOR, query);
     return this.#page(records.map(({ value }) => value));
   }
 

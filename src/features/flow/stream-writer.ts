@@ -70,7 +70,7 @@ export class StreamWriter {
   #chars = 0;
   #batches = 0;
   #sending: Promise<void> | null = null;
-  #room: PromiseWithResolvers<void> | null = null;
+  #spaceAvailable: PromiseWithResolvers<void> | null = null;
   #endPause: (() => void) | null = null;
   #isUrgent = false;
   #isClosed = false;
@@ -84,9 +84,9 @@ export class StreamWriter {
   add(published: Published): Promise<void> | null {
     if (this.#isClosed) return null;
     this.#queue.push(published);
-    this.#chars += charsOf(published);
+    this.#chars += estimateChars(published);
     this.#sending ??= unrecorded(() => this.#sendAll());
-    return this.#chars <= BUFFER_CHARS_MAX ? null : (this.#room ??= Promise.withResolvers()).promise;
+    return this.#chars <= BUFFER_CHARS_MAX ? null : (this.#spaceAvailable ??= Promise.withResolvers()).promise;
   }
 
   /** Returns a promise that resolves when everything is durable or can no longer be stored, or null if nothing is waiting. */
@@ -100,7 +100,7 @@ export class StreamWriter {
     this.#isClosed = true;
     this.#queue.length = 0;
     this.#endPause?.();
-    this.#room?.resolve();
+    this.#spaceAvailable?.resolve();
   }
 
   async #sendAll(): Promise<void> {
@@ -112,8 +112,8 @@ export class StreamWriter {
       // oxlint-disable-next-line no-await-in-loop -- in order
       await this.#send(this.#takeBatch());
       if (this.#chars <= BUFFER_CHARS_MAX) {
-        this.#room?.resolve();
-        this.#room = null;
+        this.#spaceAvailable?.resolve();
+        this.#spaceAvailable = null;
       }
       const pauseMs = Math.max(PAUSE_MS, (all.active * 1000) / BATCHES_PER_SECOND_MAX);
       const leftMs = Math.min(pauseMs, startedAt + pauseMs - all.port.now());
@@ -127,9 +127,9 @@ export class StreamWriter {
 
   #takeBatch(): Published[] {
     let chars = 0;
-    const over = this.#queue.findIndex((one) => (chars += charsOf(one)) > BATCH_CHARS_MAX);
+    const over = this.#queue.findIndex((one) => (chars += estimateChars(one)) > BATCH_CHARS_MAX);
     const batch = this.#queue.splice(0, over === -1 ? this.#queue.length : Math.max(1, over));
-    for (const one of batch) this.#chars -= charsOf(one);
+    for (const one of batch) this.#chars -= estimateChars(one);
     return batch;
   }
 
@@ -173,6 +173,6 @@ export class StreamWriter {
   }
 }
 
-function charsOf({ entry = '', status = '' }: Published): number {
+function estimateChars({ entry = '', status = '' }: Published): number {
   return entry.length + status.length + 8;
 }

@@ -54,13 +54,13 @@ const A_PRICE = is.shape<TokenPrice>({
 export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> & SpendReport {
   checkArgument('aiUsage', 'usage', usage, A_USAGE);
   checkArgument('aiUsage', 'price', price, is.optional(A_PRICE));
-  const input = countOf('inputTokens', usage.inputTokens);
-  const output = countOf('outputTokens', usage.outputTokens);
-  const tokens = Math.max(input + output, countOf('totalTokens', usage.totalTokens));
+  const input = acceptTokenCount('inputTokens', usage.inputTokens);
+  const output = acceptTokenCount('outputTokens', usage.outputTokens);
+  const tokens = Math.max(input + output, acceptTokenCount('totalTokens', usage.totalTokens));
   const counts = { tokens, inputTokens: input, outputTokens: output };
   if (price === undefined) return { ...counts, usd: 0 };
-  const read = countOf('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens);
-  const written = countOf('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens);
+  const read = acceptTokenCount('cacheReadTokens', usage.inputTokenDetails?.cacheReadTokens ?? usage.cachedInputTokens);
+  const written = acceptTokenCount('cacheWriteTokens', usage.inputTokenDetails?.cacheWriteTokens);
   const {
     inputPerMillion,
     outputPerMillion,
@@ -81,7 +81,7 @@ export function acceptSpend(report: SpendReport): Required<Spend> {
   return { tokens, usd };
 }
 
-function countOf(name: string, count: number | undefined): number {
+function acceptTokenCount(name: string, count: number | undefined): number {
   checkArgument('aiUsage', `usage.${name}`, count ?? 0, is.integer(0));
   return count ?? 0;
 }

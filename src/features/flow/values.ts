@@ -10,10 +10,10 @@ import {
   isPlainObject,
   type Json,
   JSON_DEPTH_MAX,
-  messageOf,
+  errorMessage,
   PAYLOAD_BYTES_MAX,
   PayloadTooLargeError,
-  pointerOf,
+  jsonPointer,
   setField,
 } from '../../core/kernel/index.ts';
 import type { StoredError } from './core/index.ts';
@@ -61,7 +61,7 @@ export function encodeValue(value: unknown, what: string): Json {
     return acceptPayload({ [TYPES_FIELD]: meta, value: json }, what);
   } catch (error) {
     if (error instanceof InvalidDataError || error instanceof PayloadTooLargeError) throw error;
-    throw new InvalidDataError(`${what} cannot be stored: ${messageOf(error)}`, { cause: error });
+    throw new InvalidDataError(`${what} cannot be stored: ${errorMessage(error)}`, { cause: error });
   }
 }
 
@@ -141,7 +141,7 @@ class ValueCopier {
   }
 
   #refuse(problem: string): never {
-    const path = pointerOf(this.#path);
+    const path = jsonPointer(this.#path);
     throw new InvalidDataError(`${this.#what} cannot be stored: ${path === '/' ? 'it' : path.slice(0, 200)} ${problem}`, {
       path,
     });

@@ -3,7 +3,7 @@
  * timeouts, redirects and rate limits, and classifies failures as `ForgeError`s. It never retries.
  */
 import { readFileSync } from 'node:fs';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { ForgeError } from './errors.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -95,7 +95,7 @@ export class Connection {
       if (response.status >= 500 || response.status === 429) throw new Error(`status ${response.status}`);
       return response.ok ? (parseJson(text) ?? null) : null;
     } catch (error) {
-      throw this.error('unavailable', `is unavailable: ${messageOf((error as Error).cause ?? error)}`);
+      throw this.error('unavailable', `is unavailable: ${errorMessage((error as Error).cause ?? error)}`);
     }
   }
 
@@ -131,10 +131,10 @@ export class Connection {
     let text: string;
     try {
       response = await this.#follow(new URL(url), { ...init, signal: timeout.signal }, token, isLog);
-      text = isLog && response.ok ? await readLogEnd(response) : await response.text();
+      text = isLog && response.ok ? await readLogTail(response) : await response.text();
     } catch (error) {
       if (error instanceof ForgeError) throw error;
-      const cause = messageOf((error as Error).cause ?? error) || messageOf(error);
+      const cause = errorMessage((error as Error).cause ?? error) || errorMessage(error);
       throw this.error('unavailable', `cannot be reached: ${cause.replaceAll(token, '[token]')}`);
     } finally {
       clearTimeout(timer);
@@ -225,13 +225,13 @@ export function describeBody(json: unknown): string {
 }
 
 /** Keeps the tail of a log. A truncated log starts with an ellipsis. */
-function logEnd(text: string): string {
+function logTail(text: string): string {
   return text.length <= LOG_CHARACTERS_MAX ? text : `…${text.slice(1 - LOG_CHARACTERS_MAX)}`.toWellFormed();
 }
 
-async function readLogEnd({ body }: Response): Promise<string> {
+async function readLogTail({ body }: Response): Promise<string> {
   let text = '';
-  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) text = logEnd(text + chunk);
+  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) text = logTail(text + chunk);
   return text;
 }
 

@@ -91,7 +91,7 @@ export class GiteaApi {
     const token = this.connection.token();
     if (this.#identity?.token === token) return this.#identity.account;
     const user = this.#content(await this.#send('GET', `${this.#root}/user`)) as GiteaText['user'];
-    this.#identity = { token, account: authorOf({ user }) };
+    this.#identity = { token, account: authorAccount({ user }) };
     return this.#identity.account;
   }
 
@@ -101,7 +101,7 @@ export class GiteaApi {
   async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
     const account = await this.account();
     const comments = await this.get<GiteaText[]>(`/issues/${number}/comments`);
-    return comments.map((each) => ({ ...each, key: authorOf(each) === account ? commentKey(each.body) : undefined }));
+    return comments.map((each) => ({ ...each, key: authorAccount(each) === account ? commentKey(each.body) : undefined }));
   }
 
   async othersComments(number: number): Promise<GiteaText[]> {
@@ -126,7 +126,7 @@ export class GiteaApi {
   async descriptionEditors(edits: Edits): Promise<string[]> {
     if (edits !== null) return edits.has(0) ? [''] : [];
     const [account, writers] = [await this.account(), await this.get<GiteaText['user'][]>('/assignees')];
-    return writers.map((user) => authorOf({ user })).filter((writer) => writer !== account);
+    return writers.map((user) => authorAccount({ user })).filter((writer) => writer !== account);
   }
 
   async #readPageSize(): Promise<number> {
@@ -147,7 +147,7 @@ export class GiteaApi {
   }
 }
 
-export function authorOf({ user, original_author = '' }: Pick<GiteaText, 'user' | 'original_author'>): string {
+export function authorAccount({ user, original_author = '' }: Pick<GiteaText, 'user' | 'original_author'>): string {
   if (user?.id === ACTIONS_USER_ID) return `${user.login.toLowerCase()}[bot]`;
   return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
 }
@@ -158,5 +158,5 @@ export function authorOf({ user, original_author = '' }: Pick<GiteaText, 'user' 
  */
 export function toComment(text: GiteaText, edits: Edits): Comment {
   const editors = (edits?.has(text.id) ?? text.updated_at !== text.created_at) ? [''] : [];
-  return { id: `comment-${text.id}`, text: text.body, authors: [authorOf(text), ...editors], at: Date.parse(text.created_at) };
+  return { id: `comment-${text.id}`, text: text.body, authors: [authorAccount(text), ...editors], at: Date.parse(text.created_at) };
 }

@@ -1,5 +1,5 @@
 /** Implements `Tracker` for Gitea: the issues of a repository that have a given label are its tickets. */
-import { authorOf, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
+import { authorAccount, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
 import { markComment, normalize } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';
 import { VersionCache } from './version-cache.ts';
@@ -33,7 +33,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     const labelled = events.findLast((event) => event.type === 'label' && event.body === '1' && isLabel(event.label));
     const comments = issue.comments === 0 ? [] : await api.othersComments(issue.number);
     const edits = await api.edits(issue.number);
-    const writers = [issue, ...events.filter(({ type }) => type === 'change_title')].map(authorOf);
+    const writers = [issue, ...events.filter(({ type }) => type === 'change_title')].map(authorAccount);
     return {
       id: String(issue.number),
       title: issue.title,
@@ -41,7 +41,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
       url: issue.html_url,
       authors: [...new Set([...writers, ...(await api.descriptionEditors(edits))])],
       isActive: isActive(issue),
-      labelledBy: labelled === undefined ? '' : authorOf(labelled),
+      labelledBy: labelled === undefined ? '' : authorAccount(labelled),
       blockers: dependencies
         .filter(({ state }) => state !== 'closed')
         .map(({ repository, number }) =>

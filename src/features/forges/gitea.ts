@@ -2,7 +2,7 @@
  * The `ForgeClient` for Gitea: polls, reads, publishes and merges the pull requests of one repository, and fetches their CI logs.
  */
 import { type Connection, describeBody } from './connection.ts';
-import { authorOf, GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
+import { authorAccount, GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
 import { giteaTickets } from './gitea-tickets.ts';
 import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts';
 import type { Comment, CommitCheck, ForgeClient, ForgePullRequest } from './types.ts';
@@ -96,7 +96,7 @@ export function openGitea(connection: Connection, server: string, repository: st
       // Editing a review changes only its copy in the timeline. This is the text as it was submitted, so it has no editors.
       texts.push([
         each,
-        { id: `review-${each.id}`, authors: [authorOf(each)], at, review: each.dismissed ? 'commented' : review },
+        { id: `review-${each.id}`, authors: [authorAccount(each)], at, review: each.dismissed ? 'commented' : review },
       ]);
     }
     const edits = texts.length === 0 ? null : await api.edits(number);
@@ -141,12 +141,12 @@ export function openGitea(connection: Connection, server: string, repository: st
           url: pull.html_url,
           base: pull.base.label,
           fork: isFromFork(pull) ? (pull.head.repo?.owner.login ?? '') : null,
-          isOwn: authorOf(pull) === account,
+          isOwn: authorAccount(pull) === account,
         }));
     },
     async findEnded(_branch, commit) {
       const [account, recent] = [await api.account(), await api.get<Pull[]>('/pulls?state=closed&sort=recentupdate&limit=50')];
-      const pull = recent.find((each) => each?.head.sha === commit && authorOf(each) === account);
+      const pull = recent.find((each) => each?.head.sha === commit && authorAccount(each) === account);
       return pull && { number: pull.number, url: pull.html_url };
     },
     create: (fields) => api.post('/pulls', fields),
@@ -163,7 +163,7 @@ export function openGitea(connection: Connection, server: string, repository: st
       const account = await api.account();
       const open = await listOpen();
       for (const number of unmergeable.keys()) if (!open.some((pull) => pull.number === number)) unmergeable.delete(number);
-      const own = open.filter((pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorOf(pull) === account));
+      const own = open.filter((pull) => pull.head.label.startsWith(prefix) && (!isFromFork(pull) || authorAccount(pull) === account));
       if (!caches.has(prefix)) caches.set(prefix, createCache());
       const versions = await caches.get(prefix)!.poll(own, connection.serverTimeMs);
       return versionsByBranch(versions.map(([pull, version]) => [pull.head.label, version]));

@@ -167,10 +167,10 @@ export class GitHubApi {
       type Edited = { id: string; userContentEdits: Page<{ editor: Actor }> | null };
       for (const node of (await this.query<{ nodes: Edited[] }>(query, { ids: edited.splice(0, PAGE_SIZE) })).nodes) {
         const edits = await this.all(node.id, 'Comment', EDITS, node.userContentEdits);
-        editors.set(node.id, edits.length === 0 ? [''] : edits.map(({ editor }) => accountOf(editor)));
+        editors.set(node.id, edits.length === 0 ? [''] : edits.map(({ editor }) => actorAccount(editor)));
       }
     }
-    return ({ id, author }) => [...new Set([accountOf(author), ...(editors.get(id) ?? [])])];
+    return ({ id, author }) => [...new Set([actorAccount(author), ...(editors.get(id) ?? [])])];
   }
 }
 
@@ -178,7 +178,7 @@ export class GitHubApi {
  * The account name of an actor, or the empty string if it is unknown. GraphQL omits the `[bot]` suffix that tells an app from a
  * user, so it is added. A mannequin is a placeholder for an imported account.
  */
-export function accountOf(actor: Actor): string {
+export function actorAccount(actor: Actor): string {
   if (actor === null || actor.__typename === 'Mannequin') return '';
   const login = actor.login.toLowerCase();
   return actor.__typename === 'Bot' && !login.endsWith('[bot]') ? `${login}[bot]` : login;

@@ -1,6 +1,6 @@
 /** Implements `Tracker` for GitHub: the issues of a repository that have a given label are its tickets. */
 import {
-  accountOf,
+  actorAccount,
   ACTOR,
   type Actor,
   COMMENTS,
@@ -82,7 +82,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       const events = await api.all(issue.id, 'Issue', EVENTS, issue.timelineItems);
       const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter((each) => ownKey(each) === undefined);
       const authors = await api.authors([issue, ...comments]);
-      const renamers = events.filter((event) => event.label === undefined).map(({ actor }) => accountOf(actor));
+      const renamers = events.filter((event) => event.label === undefined).map(({ actor }) => actorAccount(actor));
       return {
         id,
         title: issue.title,
@@ -90,7 +90,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
         url: issue.url,
         authors: [...new Set([...authors(issue), ...renamers])],
         isActive: issue.state === 'OPEN' && (await api.all(issue.id, 'Issue', LABELS, issue.labels)).some(isLabel),
-        labelledBy: accountOf(events.findLast((event) => isLabel(event.label))?.actor ?? null),
+        labelledBy: actorAccount(events.findLast((event) => isLabel(event.label))?.actor ?? null),
         blockers: (await api.all(issue.id, 'Issue', BLOCKERS, issue.blockedBy ?? null))
           .filter(({ state }) => state === 'OPEN')
           .map(({ number, repository: { nameWithOwner } }) =>

@@ -184,7 +184,7 @@ export function linearTickets(
       const labels = (await all(issue, LABELS, issue.labels)).filter(({ name }) => name.toLowerCase() === label.toLowerCase());
       const history = oldestFirst(await all(issue, HISTORY, issue.history));
       const editors = history.flatMap((change) => [
-        ...(change.toTitle !== null || change.updatedDescription === true ? [accountOf(change)] : []),
+        ...(change.toTitle !== null || change.updatedDescription === true ? [actionAccount(change)] : []),
         ...(change.descriptionUpdatedBy ?? []).map(userAccount),
       ]);
       // The labels that an issue was created with are not in its history.
@@ -194,14 +194,14 @@ export function linearTickets(
         title: issue.title,
         text: issue.description ?? '',
         url: issue.url,
-        authors: [...new Set([accountOf(issue), ...editors])],
+        authors: [...new Set([actionAccount(issue), ...editors])],
         isActive:
           isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
-        labelledBy: labels.length === 0 ? '' : accountOf(labelled),
+        labelledBy: labels.length === 0 ? '' : actionAccount(labelled),
         blockers: await readBlockers(issue),
         comments: oldestFirst(await all(issue, COMMENTS, issue.comments))
           .filter((each) => !isOwn(each))
-          .map((each) => ({ id: each.id, text: each.body, authors: [accountOf(each)], at: Date.parse(each.createdAt) })),
+          .map((each) => ({ id: each.id, text: each.body, authors: [actionAccount(each)], at: Date.parse(each.createdAt) })),
         reference: `Closes ${issue.identifier}`,
       };
     },
@@ -259,7 +259,7 @@ function oldestFirst<T extends Action>(actions: readonly T[]): T[] {
  * The account behind an action, or the empty string if it is unknown. An integration counts as a bot and not as the user who
  * installed it, since it may relay anyone's text.
  */
-function accountOf({ user, botActor, externalUser }: Action): string {
+function actionAccount({ user, botActor, externalUser }: Action): string {
   if (externalUser) return '';
   if (botActor !== null) return `${botActor.name ?? botActor.type}[bot]`.toLowerCase();
   return user === null ? '' : userAccount(user);

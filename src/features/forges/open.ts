@@ -3,7 +3,7 @@
  * the git remote and the environment can name a server, so no file in a repository can redirect the token.
  */
 import { resolve } from 'node:path';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { failure } from '../../platform/problem.ts';
 import { isLoopback } from '../../runtime/embedded/http-guard.ts';
 import { Connection } from './connection.ts';
@@ -120,7 +120,7 @@ function connect(name: string, env: Environment, variables: readonly string[], h
   try {
     connection.token();
   } catch (error) {
-    throw failure('missing', messageOf(error), `correct ${variable}`);
+    throw failure('missing', errorMessage(error), `correct ${variable}`);
   }
   return connection;
 }
@@ -128,7 +128,7 @@ function connect(name: string, env: Environment, variables: readonly string[], h
 /** Imports an optional SDK. The specifier is a variable, which keeps megabytes of the SDKs' types out of the build. */
 function loadPackage<T>(name: string, service: string): Promise<T> {
   return (import(name) as Promise<T>).catch((cause: unknown) => {
-    throw failure('missing', `${service} requires an optional package`, `npm install ${name}`, [messageOf(cause)]);
+    throw failure('missing', `${service} requires an optional package`, `npm install ${name}`, [errorMessage(cause)]);
   });
 }
 

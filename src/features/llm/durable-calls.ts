@@ -4,7 +4,7 @@
  * protocol.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { checkArgument, checkOptions, is, type Json, messageOf, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, type Json, errorMessage, type OptionRule, SkeinError } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { parseToolValue } from '../flow/model-messages.ts';
@@ -107,7 +107,7 @@ export function currentStep(): Step {
  * Whether this is the approval request behind a `tool-approval-request` chunk. False if a policy also requires approval, since an
  * operator has to decide that.
  */
-export function isRequestOf({ correlation, reason, data }: ApprovalRequest, messageId: string, approvalId: string): boolean {
+export function isToolApprovalRequest({ correlation, reason, data }: ApprovalRequest, messageId: string, approvalId: string): boolean {
   const isFromTool = reason === (data as { readonly approval?: unknown } | null)?.approval;
   return correlation === messageId && isFromTool && reason.endsWith(` [call ${approvalId.slice(messageId.length + 1)}]`);
 }
@@ -129,7 +129,7 @@ export class DurableCalls {
 
   /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
   async model<T>(call: ModelCall<T>): Promise<T> {
-    const price = this.#priceOf(call.model);
+    const price = this.#findPrice(call.model);
     const noted = this.#prompts.next(call.model, call.messages);
     const attempt = async ({ signal }: Step): Promise<T> => {
       noteStepInput(this.#options.recordPrompts === false ? undefined : noted.messages, noted.model);
@@ -142,7 +142,7 @@ export class DurableCalls {
         this.#ctx.spend({ ...aiUsage(usage, price), model: call.model, provider: call.provider });
       try {
         await write({ type: 'start-step' });
-        const { output, usage } = await call.run({ signal: either(signal, call.signal), write });
+        const { output, usage } = await call.run({ signal: combineSignals(signal, call.signal), write });
         const isReported = (usage.inputTokens ?? 0) + (usage.outputTokens ?? 0) + (usage.totalTokens ?? 0) > 0;
         if (!isReported)
           warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
@@ -195,7 +195,7 @@ export class DurableCalls {
     const attempt = async (step: Step): Promise<unknown> => {
       noteStepInput(() => parseToolValue(toJson(call.input)));
       try {
-        return storable(await toolSteps.run(step, run, either(step.signal, outer)));
+        return storable(await toolSteps.run(step, run, combineSignals(step.signal, outer)));
       } catch (error) {
         throw outer?.aborted !== true && isToolRetryable(error) ? error : notRetried(error);
       }
@@ -205,7 +205,7 @@ export class DurableCalls {
     try {
       output = await (options === false ? run(outer) : this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options }));
     } catch (error) {
-      void this.#write({ type: 'tool-output-error', toolCallId, errorText: messageOf(error) });
+      void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
     }
     const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
@@ -221,7 +221,7 @@ export class DurableCalls {
     return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
   }
 
-  #priceOf(model: string): TokenPrice | undefined {
+  #findPrice(model: string): TokenPrice | undefined {
     const { price } = this.#options;
     const found = typeof price === 'function' ? price(model) : price;
     if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, aPrice);
@@ -259,7 +259,7 @@ function estimate(prompt: unknown, outputChars: number): ModelUsage {
   return { inputTokens: tokens(JSON.stringify(prompt, withoutFiles).length), outputTokens: tokens(outputChars) };
 }
 
-function either(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
+function combineSignals(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
   return other === undefined ? signal : AbortSignal.any([signal, other]);
 }
 

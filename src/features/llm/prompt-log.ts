@@ -2,7 +2,7 @@
  * Chooses what the journal keeps of each prompt to a model: only what is new since the model's last answer, so that the record
  * does not grow with the length of a chat.
  */
-import { type ModelMessage, type ModelNote, type ModelPart, modelParts, roleOf } from '../flow/model-messages.ts';
+import { type ModelMessage, type ModelNote, type ModelPart, modelParts, messageRole } from '../flow/model-messages.ts';
 
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
@@ -24,8 +24,8 @@ export class PromptLog {
    * items of either SDK.
    */
   next(name: string, prompt: readonly unknown[]): { readonly model: ModelNote; readonly messages: () => ModelMessage[] } {
-    const { system = [], other = [] } = Object.groupBy(prompt, (item) => (roleOf(item) === 'system' ? 'system' : 'other'));
-    const earlier = other.findLastIndex((item) => roleOf(item) === 'assistant') + 1;
+    const { system = [], other = [] } = Object.groupBy(prompt, (item) => (messageRole(item) === 'system' ? 'system' : 'other'));
+    const earlier = other.findLastIndex((item) => messageRole(item) === 'assistant') + 1;
     const instructions = JSON.stringify(modelParts(system));
     const fresh = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...other.slice(earlier)];
     this.#instructions = instructions;
@@ -38,7 +38,7 @@ function bounded(items: readonly unknown[]): ModelMessage[] {
   const messages: ModelMessage[] = [];
   let room = PROMPT_CHARS_MAX;
   for (const [done, item] of items.toReversed().entries()) {
-    const message = { role: roleOf(item), parts: modelParts(item).flatMap(clipped) };
+    const message = { role: messageRole(item), parts: modelParts(item).flatMap(clipped) };
     if ((room -= JSON.stringify(message).length) < 0)
       return [{ role: message.role, parts: [omitted(`${items.length - done} of the messages`)] }, ...messages];
     if (message.parts.length > 0) messages.unshift(message);

@@ -1,5 +1,5 @@
 /** Which failures of a model or a tool are worth another attempt. */
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import type { StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 
@@ -13,22 +13,22 @@ const SETUP_ERROR = /^(?:AI_(?:Load|InvalidArgument|InvalidPrompt|NoSuch|Unsuppo
 
 /** A model call has no effect but its cost, so it is repeated unless the request itself is at fault. */
 export function isModelRetryable(error: unknown): boolean {
-  const chain = causesOf(error);
+  const chain = causeChain(error);
   if (chain.some(({ name }) => SETUP_ERROR.test(String(name)))) return false;
-  const status = statusOf(chain);
+  const status = httpStatus(chain);
   return status === undefined || status < 400 || isOutage(status);
 }
 
 /** A tool's error is usually an answer, such as "no such order", so only an outage is retried. */
 export function isToolRetryable(error: unknown): boolean {
-  const chain = causesOf(error);
-  const status = statusOf(chain);
+  const chain = causeChain(error);
+  const status = httpStatus(chain);
   if (status !== undefined) return isOutage(status);
   return chain.some(({ code, isRetryable }) => isRetryable === true || NETWORK_CODE.test(String(code)));
 }
 
 export function notRetried(error: unknown): NonRetryableError {
-  return new NonRetryableError(messageOf(error), { cause: error });
+  return new NonRetryableError(errorMessage(error), { cause: error });
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -37,13 +37,13 @@ function isOutage(status: number): boolean {
   return status >= 500 || TRANSIENT_STATUSES.has(status);
 }
 
-function statusOf(chain: readonly Fields[]): number | undefined {
+function httpStatus(chain: readonly Fields[]): number | undefined {
   return chain
     .flatMap(({ statusCode, status, response }) => [statusCode, status, (response as Fields | undefined)?.status])
     .find((one) => typeof one === 'number');
 }
 
-function causesOf(error: unknown): Fields[] {
+function causeChain(error: unknown): Fields[] {
   const chain: Fields[] = [];
   for (let one = error; typeof one === 'object' && one !== null && chain.length < CAUSES_MAX; one = (one as Fields).cause)
     chain.push(one as Fields);

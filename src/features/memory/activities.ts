@@ -4,7 +4,7 @@
  */
 import { promises as dns } from 'node:dns';
 import { memory } from '../../core/contracts/index.ts';
-import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, REGISTER_ACTIVITY, type RegisterRequest } from './core/index.ts';
+import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, COORDINATION_ACTIVITY, type CoordinationRequest } from './core/index.ts';
 import type { Register, Registered, RegisterError, Swapped } from '../../core/ports/index.ts';
 import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
 import { type MemoryIndex, recall, type Rerank, type Similar } from './io/index.ts';
@@ -13,7 +13,7 @@ import type { MergeFunction } from './merge-functions.ts';
 /** A domain has one TXT record for each host that leads federations: `skein-host=host:<realm>/<id>`. */
 const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
 
-export interface MemoryNeeds {
+export interface ActivityDependencies {
   readonly index: () => MemoryIndex;
   readonly similar?: Similar | undefined;
   readonly rerank?: Rerank | undefined;
@@ -22,7 +22,7 @@ export interface MemoryNeeds {
   readonly register: () => Promise<Register | null>;
 }
 
-export function memoryTable({ index, similar, rerank, onConflict, register }: MemoryNeeds): ActivityTable {
+export function memoryActivities({ index, similar, rerank, onConflict, register }: ActivityDependencies): ActivityTable {
   return {
     [memory.RECALL_ACTIVITY]: (search: memory.RecallSearch) => recall(index(), search, similar, rerank),
     [CONFLICT_ACTIVITY]: async (conflict: memory.ConflictToMerge) => (await onConflict?.(conflict)) ?? null,
@@ -32,15 +32,15 @@ export function memoryTable({ index, similar, rerank, onConflict, register }: Me
       });
       return records.flatMap((parts) => DNS_RECORD.exec(parts.join(''))?.[1] ?? []);
     },
-    [REGISTER_ACTIVITY]: async ({ key, value, isRead = false, replicasMin }: RegisterRequest) => {
+    [COORDINATION_ACTIVITY]: async ({ key, value, isRead = false, replicasMin }: CoordinationRequest) => {
       const shared = await register();
-      const unfit = replicasMin === undefined ? null : engineProblem(shared, replicasMin);
-      if (unfit !== null) throw new ActivityError(unfit, { retryable: true });
+      const problem = replicasMin === undefined ? null : engineProblem(shared, replicasMin);
+      if (problem !== null) throw new ActivityError(problem, { retryable: true });
       if (shared === null)
         throw new ActivityError('this host has no shared coordination store: open it with peers: "machine"', { retryable: true });
-      const held = await asked<Registered>((done) => shared.read(key, done));
-      if (isRead || (held === null) === (value === null)) return held === null ? null : held.value;
-      const swapped = await asked<Swapped>((done) => shared.swap(key, held?.revision ?? 0, value, done));
+      const current = await awaitStoreCall<Registered>((done) => shared.read(key, done));
+      if (isRead || (current === null) === (value === null)) return current === null ? null : current.value;
+      const swapped = await awaitStoreCall<Swapped>((done) => shared.swap(key, current?.revision ?? 0, value, done));
       return swapped?.ok === false ? (swapped.current?.value ?? null) : value;
     },
   };
@@ -53,7 +53,7 @@ export function engineProblem(store: Register | null, quorum: number): string | 
   return `the realm's JetStream stream has ${store.replicas} ${store.replicas === 1 ? 'replica' : 'replicas'}, fewer than the quorum of ${quorum}: use a cluster of ${quorum > 3 ? 5 : 3} NATS servers and raise the stream's replicas, or choose paxos`;
 }
 
-function asked<T>(ask: (done: (error: RegisterError | null, answer: T | null) => void) => void): Promise<T | null> {
+function awaitStoreCall<T>(ask: (done: (error: RegisterError | null, answer: T | null) => void) => void): Promise<T | null> {
   return new Promise((resolve, reject) =>
     ask((error, answer) => {
       if (error === null) resolve(answer);

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules } from '../../core/kernel/index.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
-import { type Group, memberIndex, type MemoryQuestion, questionOf, REPLACES, type Standing } from './core/index.ts';
+import { type Group, memberIndex, type MemoryQuestion, questionKey, REPLACES, type ProposalStatus } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryIdentity } from './keys.ts';
 import type { CheckedOptions } from './options.ts';
@@ -15,7 +15,7 @@ import type { MemoryHost } from './shared/link.ts';
 
 const CONSENSUS_MS = 10_000;
 export const CONSENSUS_MS_MAX = 300_000; // below the timeout of a command that another process forwards to this one
-const SPREAD_MS = 500;
+const SIGNATURE_SYNC_MS = 500;
 const POLL_MS = 2;
 const POLL_MS_MAX = 50;
 
@@ -37,7 +37,7 @@ interface Parts {
 
 export class Proposals {
   readonly #parts: Parts;
-  #spreading: Promise<unknown> | null = null;
+  #signatureSync: Promise<unknown> | null = null;
 
   constructor(parts: Parts) {
     this.#parts = parts;
@@ -51,7 +51,7 @@ export class Proposals {
     const { scope = 'universal', links = [] } = said;
     checkArgument('learnWithConsensus', 'scope', scope, is.oneOf('universal'));
     checkArgument('learnWithConsensus', 'links', links, is.listOf(is.object));
-    const disconnected = this.#disconnected(this.#group());
+    const disconnected = this.#connectionProblem(this.#group());
     if (disconnected !== null) throw new MemoryRefused('invalid', `nothing was proposed: ${disconnected}`);
     if (replaces !== undefined) await this.#checkReplaced(said, replaces);
     const request = { ...said, scope, links: replaces === undefined ? links : [...links, { kind: REPLACES, to: replaces }] };
@@ -69,32 +69,32 @@ export class Proposals {
     const start = performance.now();
     /* oxlint-disable no-await-in-loop -- polling */
     for (let polls = 0; ; polls++) {
-      const standing = await this.#ask<Standing | null>({ ask: 'standing', id });
-      if (standing === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
+      const status = await this.#ask<ProposalStatus | null>({ ask: 'standing', id });
+      if (status === null) throw new MemoryRefused('not-found', `this host has no universal memory ${id}`);
       const waited = performance.now() - start;
       // The stored record can be a few turns behind the actor, and it is what `recall` reads.
-      const isAgreed = standing.isAgreed && this.#parts.records.engram(id)?.proposed === false;
-      if (isAgreed && polls > 0) await this.#spread(standing.signers);
-      if (isAgreed || standing.winner !== null || (waited >= timeoutMs && !standing.isAgreed))
-        return this.#describe(id, standing, group, timeoutMs);
+      const isAgreed = status.isAgreed && this.#parts.records.engram(id)?.proposed === false;
+      if (isAgreed && polls > 0) await this.#syncSignatures(status.signers);
+      if (isAgreed || status.winner !== null || (waited >= timeoutMs && !status.isAgreed))
+        return this.#describe(id, status, group, timeoutMs);
       await sleep(Math.min(POLL_MS + waited / 20, POLL_MS_MAX));
     }
     /* oxlint-enable no-await-in-loop */
   }
 
   /** Syncs the signatures to the other signers, in case this member closes next. A signer that is down gets them later. */
-  async #spread(signers: readonly string[]): Promise<void> {
+  async #syncSignatures(signers: readonly string[]): Promise<void> {
     const { host, requests } = this.#parts;
     const sync = (peer: string): Promise<unknown> =>
-      requests.requestEvent(memorySync.SyncIntent, { scope: 'universal', peer }, () => `sync ${peer} universal`, SPREAD_MS);
+      requests.requestEvent(memorySync.SyncIntent, { scope: 'universal', peer }, () => `sync ${peer} universal`, SIGNATURE_SYNC_MS);
     // The answers to concurrent syncs with one peer cannot be told apart, so callers share the one in progress.
-    this.#spreading ??= Promise.allSettled(signers.filter((each) => each !== host.address).map(sync)).finally(() => {
-      this.#spreading = null;
+    this.#signatureSync ??= Promise.allSettled(signers.filter((each) => each !== host.address).map(sync)).finally(() => {
+      this.#signatureSync = null;
     });
-    await this.#spreading;
+    await this.#signatureSync;
   }
 
-  #describe(id: string, { isAgreed, winner, signers, obstacles }: Standing, group: Group, timeoutMs: number): Agreement {
+  #describe(id: string, { isAgreed, winner, signers, obstacles }: ProposalStatus, group: Group, timeoutMs: number): Agreement {
     const { protocol, members, quorum } = group;
     const known = { id, winner, signers, quorum };
     const signed = `${signers.length} of ${members.length} members have signed it`;
@@ -103,7 +103,7 @@ export class Proposals {
       const detail = `memory ${id} was not agreed: the group has decided on memory ${winner} for this subject. To change that, propose a memory that replaces it`;
       return { ...known, status: 'lost', detail };
     }
-    const causes = [this.#disconnected(group) ?? [], obstacles].flat();
+    const causes = [this.#connectionProblem(group) ?? [], obstacles].flat();
     const why = causes.length === 0 ? '' : ` (${causes.join('; ')})`;
     const detail = `memory ${id} reached no quorum within ${timeoutMs} ms: ${signed}, and ${protocol} needs ${quorum}${why}. It stays proposed and is not recalled, but may still be agreed when enough members are back`;
     return { ...known, status: 'proposed', detail };
@@ -114,10 +114,10 @@ export class Proposals {
     id: string,
   ): Promise<void> {
     const isText = typeof subject === 'string' && (relation === null || typeof relation === 'string');
-    const question = isText ? questionOf({ subject, relation }) : null;
+    const question = isText ? questionKey({ subject, relation }) : null;
     if (question === null) throw new MemoryRefused('invalid', `only a fact with a subject can replace memory ${id}`);
     const known = this.#parts.records.engram(id);
-    if (known?.scope === 'universal' && !known.proposed && questionOf(known) === question) return;
+    if (known?.scope === 'universal' && !known.proposed && questionKey(known) === question) return;
     if ((await this.#ask<readonly string[]>({ ask: 'chain', question })).includes(id)) return;
     throw new MemoryRefused('not-found', `this member knows no agreed memory ${id} about "${subject}", so it cannot be replaced`);
   }
@@ -131,7 +131,7 @@ export class Proposals {
     );
   }
 
-  #disconnected(group: Group): string | null {
+  #connectionProblem(group: Group): string | null {
     const { protocol, members } = group;
     const { nats, peers, bus } = this.#parts.options;
     const { address, keys } = this.#parts.identity;
@@ -148,6 +148,6 @@ export class Proposals {
 }
 
 /** Builds the error for a proposal that is not agreed. */
-export function notAgreed(agreement: Agreement): MemoryRefused {
+export function notAgreedError(agreement: Agreement): MemoryRefused {
   return new MemoryRefused(agreement.status === 'lost' ? 'denied' : 'unavailable', agreement.detail, agreement);
 }

@@ -4,7 +4,7 @@
  * memory can stay open and is not blocked.
  */
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
-import { MemoryRoom } from './core/index.ts';
+import { MemoryActor } from './core/index.ts';
 import type { Effects } from '../../core/ports/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
 import { committedRecords } from './maintenance.ts';
@@ -15,33 +15,33 @@ import type { MemoryOptions } from './options.ts';
  * `other-frontier` means that one replica has operations that the other lacks, and `other-state` that equal operations gave
  * different states. `forged` means that the checkpoint is invalid.
  */
-export type Compared = 'same' | 'other-state' | 'other-frontier' | 'forged';
+export type CheckpointComparison = 'same' | 'other-state' | 'other-frontier' | 'forged';
 
 /** Returns the scope's checkpoint, or null if there is no such scope. */
-export async function memoryCheckpoint(plan: MemoryOptions, scope: string): Promise<string | null> {
-  const made = (await loaded(plan)).query({ ask: 'checkpoint', scope });
+export async function memoryCheckpoint(options: MemoryOptions, scope: string): Promise<string | null> {
+  const made = (await loadReadOnlyActor(options)).query({ ask: 'checkpoint', scope });
   return made instanceof Uint8Array ? Buffer.from(made).toString('base64url') : null;
 }
 
-export async function compareWithCheckpoint(plan: MemoryOptions, scope: string, word: string): Promise<Compared | null> {
-  const of = new Uint8Array(Buffer.from(word, 'base64url'));
-  return (await loaded(plan)).query({ ask: 'checkpoint', scope, of }) as Compared | null;
+export async function compareWithCheckpoint(options: MemoryOptions, scope: string, token: string): Promise<CheckpointComparison | null> {
+  const expected = new Uint8Array(Buffer.from(token, 'base64url'));
+  return (await loadReadOnlyActor(options)).query({ ask: 'checkpoint', scope, of: expected }) as CheckpointComparison | null;
 }
 
-async function loaded(plan: MemoryOptions): Promise<MemoryRoom> {
-  const { address: host, keys, secret } = await memoryIdentity(plan);
+async function loadReadOnlyActor(options: MemoryOptions): Promise<MemoryActor> {
+  const { address: host, keys, secret } = await memoryIdentity(options);
   const { crypto } = await openCrypto();
-  const room = new MemoryRoom({ crypto, keys, host, secret });
-  const records = committedRecords(plan).map(({ table, key, version, value }) => ({
+  const actor = new MemoryActor({ crypto, keys, host, secret });
+  const records = committedRecords(options).map(({ table, key, version, value }) => ({
     table,
     key,
     version,
     value: JSON.parse(value) as Json,
   }));
-  const place = ({ table, key }: { readonly table: string; readonly key: string }): string => canonicalJson([table, key]);
-  records.sort((a, b) => (place(a) < place(b) ? -1 : 1));
-  const nothing = (): void => {}; // this instance is read-only, so discard its effects
-  const effects = { put: nothing, send: nothing, timer: nothing, perform: nothing, cancel: nothing } satisfies Partial<Effects>;
-  room.load(records, Date.now(), { ...effects, answer: nothing, audit: nothing, bury: nothing, measure: nothing });
-  return room;
+  const sortKey = ({ table, key }: { readonly table: string; readonly key: string }): string => canonicalJson([table, key]);
+  records.sort((a, b) => (sortKey(a) < sortKey(b) ? -1 : 1));
+  const ignore = (): void => {}; // this instance is read-only, so discard its effects
+  const effects = { put: ignore, send: ignore, timer: ignore, perform: ignore, cancel: ignore } satisfies Partial<Effects>;
+  actor.load(records, Date.now(), { ...effects, answer: ignore, audit: ignore, bury: ignore, measure: ignore });
+  return actor;
 }

@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
-import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is, messageOf } from '../../core/kernel/index.ts';
+import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is, errorMessage } from '../../core/kernel/index.ts';
 import {
   type FederationView,
   type Group,
@@ -18,7 +18,7 @@ import {
   syncHealth,
   type SyncMetrics,
   syncMetrics,
-  type Trouble,
+  type ReplicaProblem,
   isUserScope,
   userScope,
 } from './core/index.ts';
@@ -26,9 +26,9 @@ import { LoadIntent } from './core/lazy-load.ts';
 import { type Contract, userKey } from '../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash } from '../../core/protocol/user-key.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
-import { notAgreed, Proposals } from './agreement.ts';
+import { notAgreedError, Proposals } from './agreement.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
-import { type Card, cardText } from './card.ts';
+import { type Card, formatCard } from './card.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
 import { scopeOfUserHash } from './core/access.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';
@@ -36,19 +36,19 @@ import type { CheckedOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import type { EmbeddingStatus } from './io/index.ts';
 import { withShortText } from './io/recall/long-query.ts';
-import { type Erasure, erasureReport, forgetMemories, repeating } from './forget.ts';
+import { type Erasure, erasureReport, forgetMemories, textMatcher } from './forget.ts';
 
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
-import { membershipArrived, outboxEmptied, SETTLING_MS, withReplica } from './replicas.ts';
+import { waitForMembership, outboxEmptied, SETTLE_POLL_MS, buildAddReplicaRequest } from './replicas.ts';
 import { ANSWER_MS, type MemoryCaller, MemoryRequests } from './requests.ts';
-import type { Met } from './sharing.ts';
+import type { SyncPeer } from './sharing.ts';
 import { type MemoryStats, readStats } from './stats.ts';
 import type { MemoryEntry } from './transfer/entries.ts';
 import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
-import { pendingDirectory, readUnlearned, removeProposals, type Unlearned } from './unlearned.ts';
+import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearnRequest } from './unlearned.ts';
 
 const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;
@@ -79,7 +79,7 @@ export class Memory {
   readonly #settled: () => Promise<void>;
   readonly #scrubbed: () => Promise<void>;
   readonly #scrubNow: () => Promise<void>;
-  readonly #unlearned: () => Promise<readonly Unlearned[]>;
+  readonly #unlearned: () => Promise<readonly PendingLearnRequest[]>;
   readonly #home: string;
   readonly #transfers: TransferStore;
   readonly #proposals: Proposals;
@@ -110,7 +110,7 @@ export class Memory {
     this.#settled = opened.settled;
     this.#scrubbed = opened.scrubbed;
     this.#scrubNow = opened.scrubNow;
-    this.#unlearned = opened.plan.unlearned ?? (() => readUnlearned(pendingDirectory(opened.plan.home, identity.name)));
+    this.#unlearned = opened.plan.unlearned ?? (() => readPendingLearns(pendingDirectory(opened.plan.home, identity.name)));
     this.#home = opened.plan.home;
     this.identity = identity;
     this.agent = agent;
@@ -139,8 +139,8 @@ export class Memory {
   }
 
   /** Stores a memory and returns its id. `text` has at most 16,384 characters; `confidence` is 0 to 1000. */
-  async learn(said: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
-    return this.#requests.learn(said, caller);
+  async learn(content: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
+    return this.#requests.learn(content, caller);
   }
 
   /**
@@ -152,10 +152,10 @@ export class Memory {
    * @example
    * await memory.learnWithConsensus({ text: 'refunds stop at 100', subject: 'refund limit', object: '100' }, { timeoutMs: 5000 });
    */
-  async learnWithConsensus(said: memory.LearnRequest, options: ConsensusOptions = {}): Promise<string> {
-    const id = await this.propose(said, options, this.agent);
+  async learnWithConsensus(content: memory.LearnRequest, options: ConsensusOptions = {}): Promise<string> {
+    const id = await this.propose(content, options, this.agent);
     const agreement = await this.agreement(id, options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs });
-    if (agreement.status !== 'agreed') throw notAgreed(agreement);
+    if (agreement.status !== 'agreed') throw notAgreedError(agreement);
     return id;
   }
 
@@ -174,25 +174,25 @@ export class Memory {
   }
 
   /** Records events as a new episode, or appends them to `episode`. Returns the episode's id. */
-  async experience(happened: Asked<typeof memory.ExperienceIntent>): Promise<string> {
-    return (await this.#requests.request(memory.ExperienceIntent, happened)).id!;
+  async experience(episode: Payload<typeof memory.ExperienceIntent>): Promise<string> {
+    return (await this.#requests.request(memory.ExperienceIntent, episode)).id!;
   }
 
   /** Adds a short-lived note that comes first in every context. It expires after `keep` milliseconds (default: 10 minutes). */
-  async attend(to: Asked<typeof memory.AttendIntent>): Promise<string> {
+  async attend(to: Payload<typeof memory.AttendIntent>): Promise<string> {
     return (await this.#requests.request(memory.AttendIntent, to)).id!;
   }
 
   /** Replaces the given fields of a memory. */
-  async revise(id: string, said: Omit<Asked<typeof memory.ReviseIntent>, 'id'>): Promise<void> {
-    checkArgument('revise', 'said', said, is.object);
-    await this.#requests.request(memory.ReviseIntent, { id, ...said });
+  async revise(id: string, content: Omit<Payload<typeof memory.ReviseIntent>, 'id'>): Promise<void> {
+    checkArgument('revise', 'said', content, is.object);
+    await this.#requests.request(memory.ReviseIntent, { id, ...content });
   }
 
-  /** @internal Revises a memory for a caller, or erases it if `said` is null. */
-  async change(id: string, said: memory.Revision | null, caller: MemoryCaller): Promise<void> {
+  /** @internal Revises a memory for a caller, or erases it if `content` is null. */
+  async change(id: string, content: memory.Revision | null, caller: MemoryCaller): Promise<void> {
     checkArgument('change', 'caller', caller, is.object);
-    if (said !== null) return void (await this.#requests.requestFor(caller, memory.ReviseIntent, { ...said, id }));
+    if (content !== null) return void (await this.#requests.requestFor(caller, memory.ReviseIntent, { ...content, id }));
     const kept = await this.#erase(id, () => this.#requests.requestFor(caller, memory.EraseIntent, { id }));
     const copies = kept.map((one) => `${one.id} (${one.message})`).join(', ');
     if (copies !== '') throw new MemoryRefused('denied', `the memory ${id} was erased, but these copies were kept: ${copies}`);
@@ -220,9 +220,9 @@ export class Memory {
    * Adds a new version of a procedural memory and returns its id. The new version is preferred until its success rate falls below
    * the old one's.
    */
-  async refine(skill: string, said: Omit<Asked<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
-    checkArgument('refine', 'said', said, is.object);
-    return (await this.#requests.request(memory.RefineIntent, { skill, ...said })).id!;
+  async refine(skill: string, content: Omit<Payload<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
+    checkArgument('refine', 'said', content, is.object);
+    return (await this.#requests.request(memory.RefineIntent, { skill, ...content })).id!;
   }
 
   /** Records whether using a procedural memory succeeded. */
@@ -268,7 +268,7 @@ export class Memory {
   async #erase(id: string, request: () => Promise<unknown>): Promise<Erasure['kept']> {
     const text = typeof id === 'string' ? this.#records.engram(id)?.text : undefined;
     await request();
-    if (text !== undefined) await removeProposals(this.#home, repeating([text]));
+    if (text !== undefined) await removeProposals(this.#home, textMatcher([text]));
     await this.settled().then(this.#scrubbed);
     return erasureReport(this.#records, id).kept;
   }
@@ -278,7 +278,7 @@ export class Memory {
    */
   forget(ids: readonly string[], reason?: string): Promise<Erasure> {
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
-    const say = (data: Asked<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
+    const say = (data: Payload<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
     return forgetMemories({ home: this.#home, records: this.#records, say, finished, unlearned: this.#unlearned }, ids, reason);
   }
 
@@ -332,7 +332,7 @@ export class Memory {
   /** This memory's address and public keys as one string, which a federation's founder passes to `admit`. */
   get card(): string {
     const { address: host, keys, box } = this.identity;
-    return cardText({ agent: this.agent, host, key: hex(keys.publicKey), box });
+    return formatCard({ agent: this.agent, host, key: hex(keys.publicKey), box });
   }
 
   /**
@@ -373,25 +373,25 @@ export class Memory {
   /** Joins a federation, and resolves when its scope can be used. `via` is the address of the founder's host; without it, `config.discovery` is used. */
   async join(federation: string, via?: string): Promise<void> {
     checkArgument('join', 'federation', federation, is.string);
-    const asked = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
+    const payload = { federation, role: 'member', ...(via === undefined ? {} : { via }) } as const;
     const { accepted, reason } = await this.#requests.requestEvent<memory.Joined>(
       memory.JoinIntent,
-      asked,
+      payload,
       () => `join ${federation}`,
     );
     if (!accepted) throw new MemoryRefused('denied', reason ?? `federation ${federation} did not admit ${this.agent}`);
-    await membershipArrived(this.#records, federation, this.agent, this.identity.address);
+    await waitForMembership(this.#records, federation, this.agent, this.identity.address);
   }
 
   /** Offers copies of memories to an agent, without the text that `transform` redacts. The recipient calls `accept`. */
   async share(
     ids: readonly string[],
     to: string,
-    more: { readonly permission?: 'read' | 'write'; readonly transform?: memory.Transform } = {},
+    options: { readonly permission?: 'read' | 'write'; readonly transform?: memory.Transform } = {},
   ): Promise<void> {
     checkArgument('share', 'ids', ids, is.listOf(is.string));
-    checkArgument('share', 'more', more, is.object);
-    await this.#requests.request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...more });
+    checkArgument('share', 'more', options, is.object);
+    await this.#requests.request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...options });
   }
 
   /** The shares that other agents have offered to this one. */
@@ -420,10 +420,10 @@ export class Memory {
   /** Asks another agent a question. Returns null if there is no answer within `timeout` milliseconds (default: 30,000). */
   async ask(to: string, question: string, timeout: number = ANSWER_MS): Promise<string | null> {
     checkArgument('ask', 'timeout', timeout, aWait);
-    const asked = { to, question, timeout };
+    const payload = { to, question, timeout };
     const { text } = await this.#requests.requestEvent<memory.Heard>(
       memory.AskIntent,
-      asked,
+      payload,
       ({ id = '' }) => id,
       timeout + ANSWER_MS,
     );
@@ -434,10 +434,10 @@ export class Memory {
    * Searches by keywords and filters. Returns up to `limit` memories (default: 20), and `gaps` that explain what was not found.
    */
   async recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled> {
-    return consistentRecall(this.#consistency, withShortText(request), (asked) => {
+    return consistentRecall(this.#consistency, withShortText(request), (payload) => {
       // With a consistency level, the actor itself waits up to `ANSWER_MS` for other replicas, so allow twice that.
-      const within = (asked as memory.RecallRequest | null)?.level === undefined ? ANSWER_MS : 2 * ANSWER_MS;
-      return this.#requests.requestEvent(memory.RecallIntent, asked, undefined, within, caller);
+      const within = (payload as memory.RecallRequest | null)?.level === undefined ? ANSWER_MS : 2 * ANSWER_MS;
+      return this.#requests.requestEvent(memory.RecallIntent, payload, undefined, within, caller);
     });
   }
 
@@ -501,9 +501,9 @@ export class Memory {
     checkOptions('engrams', options, { user: is.text });
     if (!('user' in options)) return [...this.#records.engrams()];
     checkArgument('engrams', 'user', options.user, is.text); // an undefined id must not select every user's memories
-    const own = userScope(userKey(options.user));
+    const userScopeName = userScope(userKey(options.user));
     const found: memory.EngramRecord[] = [];
-    for (const one of this.#records.engrams()) if (one.scope === own) found.push(one);
+    for (const one of this.#records.engrams()) if (one.scope === userScopeName) found.push(one);
     return found;
   }
 
@@ -536,8 +536,8 @@ export class Memory {
   }
 
   /** Peers that withhold operations, exceed their quota or signed two different histories. */
-  troubles(): Promise<readonly Trouble[]> {
-    return this.#host.ask(memory.MEMORY_ROOM, { ask: 'troubles' }) as Promise<readonly Trouble[]>;
+  troubles(): Promise<readonly ReplicaProblem[]> {
+    return this.#host.ask(memory.MEMORY_ROOM, { ask: 'troubles' }) as Promise<readonly ReplicaProblem[]>;
   }
 
   /** The sync state of each peer and scope. */
@@ -572,13 +572,13 @@ export class Memory {
    */
   async letHold(
     scope: string,
-    met: Pick<Met, 'address' | 'key' | 'region'>,
+    peer: Pick<SyncPeer, 'address' | 'key' | 'region'>,
     options: { readonly authors?: readonly string[]; readonly region?: string | null } = {},
   ): Promise<void> {
     checkArgument('letHold', 'scope', scope, is.string);
-    checkArgument('letHold', 'peer', met, is.object);
+    checkArgument('letHold', 'peer', peer, is.object);
     checkOptions('letHold', options, { authors: is.listOf(is.string), region: is.nullable(is.string) });
-    const added = withReplica(this.#records, this.#config.region ?? null, scope, met, options);
+    const added = buildAddReplicaRequest(this.#records, this.#config.region ?? null, scope, peer, options);
     if (added !== null) await this.#requests.request(memory.ReplicateIntent, added, this.#host.address);
   }
 
@@ -600,7 +600,7 @@ export class Memory {
   }
 
   /** Routes messages for the peer's agent to that peer. */
-  async meet(peer: Pick<Met, 'address' | 'agent'>): Promise<void> {
+  async meet(peer: Pick<SyncPeer, 'address' | 'agent'>): Promise<void> {
     checkArgument('meet', 'peer', peer, is.object);
     const { address: host, agent } = peer;
     if (agent !== this.agent) await this.#requests.request(memory.MeetIntent, { agent, host }, this.#host.address);
@@ -622,7 +622,7 @@ export class Memory {
       const busy = await this.#host.ask(memory.MEMORY_ROOM, { ask: 'busy' });
       if (busy === null || (busy === 'cutting' && !cut)) return;
       // oxlint-disable-next-line no-await-in-loop
-      await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+      await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
     }
   }
 
@@ -675,7 +675,7 @@ export class Memory {
     }
     this.#transfers.close();
     await this.#scrubNow().catch((error: unknown) =>
-      process.emitWarning(`erased text may remain in the files of the memory: ${messageOf(error)}`, 'SkeinWarning'),
+      process.emitWarning(`erased text may remain in the files of the memory: ${errorMessage(error)}`, 'SkeinWarning'),
     );
     await this.#host.close();
     this.#index.close();
@@ -684,4 +684,4 @@ export class Memory {
 }
 
 /** The payload type of a contract. */
-type Asked<C> = C extends Contract<infer T> ? T : never;
+type Payload<C> = C extends Contract<infer T> ? T : never;

@@ -6,16 +6,16 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory } from '../../core/contracts/index.ts';
-import { checkOptions, ClosedError, copyJson, is, messageOf } from '../../core/kernel/index.ts';
+import { checkOptions, ClosedError, copyJson, is, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
-import { agentOf, personAgent } from './names.ts';
+import { operatingAgent, personAgent } from './names.ts';
 import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
-import { type Answered, callHolder, callMemory, findHolder, type Holder, type MemoryAccess, METHODS, storeOf } from './remote.ts';
+import { type CallResult, callHolder, callMemory, findHolder, type Holder, type MemoryAccess, METHODS, memoryStorePath } from './remote.ts';
 import { holderPid, isBusy, Wait } from './waiting.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
@@ -31,7 +31,7 @@ export interface MemoryConnection {
   /** The author of what is learned, and the owner of the scope `agent`. */
   readonly agent: string;
   /** Stores a memory exactly once and returns its id. */
-  learn(said: memory.LearnRequest): Promise<string>;
+  learn(content: memory.LearnRequest): Promise<string>;
   /** Replaces the given fields of a memory. */
   revise: Memory['revise'];
   /** Searches the scopes that `agent` may read. */
@@ -66,9 +66,9 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
     embeddings: any,
   });
   const checked = checkedMemoryOptions(given, 'connectMemory');
-  const agent = agentOf(checked);
-  const { agent: _, ...place } = checked;
-  const access = await reachMemory(place, IDLE_MS);
+  const agent = operatingAgent(checked);
+  const { agent: _, ...location } = checked;
+  const access = await reachMemory(location, IDLE_MS);
   const request = async <T>(contract: Contract<T>, data: T): Promise<string> => {
     const answer = await access.say(contract, data, agent);
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
@@ -76,10 +76,10 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
   };
   return {
     agent,
-    learn: (said) => request(memory.LearnIntent, said),
-    revise: async (id, said) => void (await request(memory.ReviseIntent, { id, ...said })),
-    recall: (asked) => access.recall(asked, { agent }),
-    buildContext: (asked) => access.buildContext(asked, { agent }),
+    learn: (content) => request(memory.LearnIntent, content),
+    revise: async (id, content) => void (await request(memory.ReviseIntent, { id, ...content })),
+    recall: (query) => access.recall(query, { agent }),
+    buildContext: (query) => access.buildContext(query, { agent }),
     erase: access.erase,
     close: access.close,
   };
@@ -113,7 +113,7 @@ export async function reachMemory(options: MemoryOptions, idleMs: number | null 
 
 interface Link {
   readonly holder: Holder;
-  call(method: string, args: readonly unknown[]): Promise<Answered>;
+  call(method: string, args: readonly unknown[]): Promise<CallResult>;
 }
 
 class Connection {
@@ -197,17 +197,17 @@ class Connection {
     const options = this.#options;
     const wait = new Wait(options);
     /* oxlint-disable no-await-in-loop -- sequential retries */
-    for (let wanted = false; ;) {
-      const holder = await findHolder(options, wanted);
+    for (let wantsHandover = false; ;) {
+      const holder = await findHolder(options, wantsHandover);
       // A brief holder, such as a run that records its results, may use a different agent than the user expects. Ask it to hand
       // the memory over.
-      wanted = holder !== null && holder.brief && this.#agent === null && holder.agent !== agentOf(options);
-      if (holder !== null && !wanted) return { holder, call: (method, args) => callHolder(options, method, args) };
+      wantsHandover = holder !== null && holder.brief && this.#agent === null && holder.agent !== operatingAgent(options);
+      if (holder !== null && !wantsHandover) return { holder, call: (method, args) => callHolder(options, method, args) };
       const pid = holderPid(options);
       const link = pid === null || pid === process.pid ? await this.#open() : null;
       if (link !== null) return link;
-      if (await wait.pause(wanted)) continue;
-      const what = `${storeOf(options)} is in use by process ${pid ?? 'unknown'}, which does not answer commands`;
+      if (await wait.pause(wantsHandover)) continue;
+      const what = `${memoryStorePath(options)} is in use by process ${pid ?? 'unknown'}, which does not answer commands`;
       throw new StoreError('busy', `${what}: wait until it ends or stop it, then try again`);
     }
     /* oxlint-enable no-await-in-loop */
@@ -215,7 +215,7 @@ class Connection {
 
   /** Opens the memory in this process. Returns null if another process opened it first. */
   async #open(): Promise<Link | null> {
-    const agent = this.#agent ?? agentOf(this.#options);
+    const agent = this.#agent ?? operatingAgent(this.#options);
     try {
       const opened = await openMemory({ ...this.#options, agent, brief: true, onWanted: () => this.#release(HANDOVER_MS) });
       this.#opened = opened;
@@ -233,7 +233,7 @@ class Connection {
     [this.#opened, this.#link] = [null, null];
     this.#released = opened
       .close()
-      .catch((error: unknown) => warn(`the memory in ${this.#options.home} did not close cleanly: ${messageOf(error)}`))
+      .catch((error: unknown) => warn(`the memory in ${this.#options.home} did not close cleanly: ${errorMessage(error)}`))
       .then(() => sleep(pauseMs));
   }
 }

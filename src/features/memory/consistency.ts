@@ -22,10 +22,10 @@ export interface Consistency {
 export async function awaitWrite(
   { write = 'local', timeoutMs = TIMEOUT_MS }: Consistency,
   { id, scope = '', token }: Extract<memory.MemoryAnswer, { ok: true }>,
-  held: (token: string, level: memory.ConsistencyLevel, within: number) => Promise<memory.Reached>,
+  waitForReplicas: (token: string, level: memory.ConsistencyLevel, within: number) => Promise<memory.Reached>,
 ): Promise<void> {
   if (write === 'local' || token === undefined || scope.startsWith('instance/')) return;
-  const reached = await held(token, write, timeoutMs);
+  const reached = await waitForReplicas(token, write, timeoutMs);
   if (reached.reached) return;
   throw new MemoryRefused(
     'unavailable',
@@ -41,10 +41,10 @@ export async function consistentRecall(
   if (read === 'local' || typeof request !== 'object' || request === null || request.level !== undefined) return recall(request);
   const refusal = (why: string): MemoryRefused =>
     new MemoryRefused('unavailable', `the read level "${read}" was not reached: ${why}`);
-  const late = Promise.withResolvers<never>();
-  const expire = (): void => late.reject(refusal(`too few replicas responded within ${timeoutMs} ms`));
+  const timeout = Promise.withResolvers<never>();
+  const expire = (): void => timeout.reject(refusal(`too few replicas responded within ${timeoutMs} ms`));
   const timer = setTimeout(expire, timeoutMs);
-  const recalled = await Promise.race([recall({ ...request, level: read }), late.promise]).finally(() => clearTimeout(timer));
+  const recalled = await Promise.race([recall({ ...request, level: read }), timeout.promise]).finally(() => clearTimeout(timer));
   const gap = recalled.gaps.find((each) => UNANSWERED.test(each));
   if (gap !== undefined) throw refusal(gap);
   return recalled;

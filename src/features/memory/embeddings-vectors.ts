@@ -9,12 +9,12 @@ import { withAncestors } from '../../core/protocol/halt-order.ts';
 import { HaltRegister } from '../../runtime/embedded/index.ts';
 import { embedderOptions } from './embeddings.ts';
 import { MemoryRefused } from './errors.ts';
-import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, Tracker, type TrackerOptions } from './io/index.ts';
+import { Embedder, type EmbeddingStatus, SemanticIndex, type Similar, VectorTracker, type VectorTrackerOptions } from './io/index.ts';
 import type { MemoryOptions } from './options.ts';
 
 export class Vectors {
   /** Applies commits to the vector file. It runs without a model too, so that vectors are always deleted with their memories. */
-  readonly follower: Tracker;
+  readonly follower: VectorTracker;
   /** The semantic search of a recall: the caller's own, or the built-in one. */
   readonly similar: Similar | undefined;
   readonly #semantic: SemanticIndex | null;
@@ -26,7 +26,7 @@ export class Vectors {
    */
   constructor(
     { home, embeddings, embeddingLimits, similar, brief = false }: MemoryOptions,
-    files: TrackerOptions,
+    files: VectorTrackerOptions,
     haltScopes: readonly string[],
   ) {
     if (similar !== undefined && embeddings !== undefined && embeddings !== false)
@@ -36,7 +36,7 @@ export class Vectors {
     const embedder = similar === undefined ? embedderOptions(embeddings) : null;
     const scopes = withAncestors(['global', ...haltScopes, ...(embeddingLimits?.haltScopes ?? [])]);
     setMaxListeners(0, this.#closing.signal);
-    this.follower = new Tracker(files, () => this.#semantic?.wake());
+    this.follower = new VectorTracker(files, () => this.#semantic?.wake());
     this.#semantic =
       embedder === null
         ? null

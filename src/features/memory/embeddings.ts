@@ -42,16 +42,16 @@ export type Reranker = boolean | string | ((query: string, texts: readonly strin
 export type Embeddings = EmbeddingsOptions | LocalEmbeddings | EmbeddingModel | false;
 
 /** A rule whose message does not quote the value, which may be or contain a secret. */
-function secret(expected: string, test: (value: unknown) => boolean): OptionRule {
+function secretRule(expected: string, test: (value: unknown) => boolean): OptionRule {
   return (value, name) => (test(value) ? null : `"${name}" must be ${expected}`);
 }
 
 const RULES = {
-  url: secret('an http or https URL without a user name or password', isEndpoint),
+  url: secretRule('an http or https URL without a user name or password', isEndpoint),
   model: is.required(
     is.rule('the name of a model, or an AI SDK embedding model', (value) => isModel(value) || is.text(value, '') === null),
   ),
-  apiKey: secret('printable ASCII without spaces', (value) => typeof value === 'string' && /^[!-~]*$/.test(value.trim())),
+  apiKey: secretRule('printable ASCII without spaces', (value) => typeof value === 'string' && /^[!-~]*$/.test(value.trim())),
   usdPerMillionTokens: is.rule(
     'a number from 0 to 1,000,000',
     (value) => typeof value === 'number' && value >= 0 && value <= 1e6,
@@ -73,7 +73,7 @@ export const aReranker: OptionRule = is.rule(
   (value) => value === false || typeof value === 'function' || isLocalModel(value),
 );
 
-export function rerankerOf(reranker: Reranker = modelIn(process.env['SKEIN_RERANKER'])): Rerank | undefined {
+export function resolveReranker(reranker: Reranker = parseModelVariable(process.env['SKEIN_RERANKER'])): Rerank | undefined {
   return reranker === false ? undefined : typeof reranker === 'function' ? reranker : localReranker(reranker);
 }
 
@@ -100,7 +100,7 @@ export function embedderOptions(embeddings: Embeddings = fromEnvironment(process
   const options: EmbeddingsOptions | LocalEmbeddings = isModel(embeddings) ? { model: embeddings } : embeddings;
   const { timeoutMs = TIMEOUT_MS, queryPrefix = '', documentPrefix = '' } = options;
   return {
-    provider: 'local' in options ? localProvider(options.local) : providerOf(options),
+    provider: 'local' in options ? localProvider(options.local) : createProvider(options),
     usdPerMillionTokens: 'local' in options ? 0 : options.usdPerMillionTokens,
     timeoutMs,
     queryPrefix,
@@ -108,12 +108,12 @@ export function embedderOptions(embeddings: Embeddings = fromEnvironment(process
   };
 }
 
-function providerOf({ url, model, apiKey = '' }: EmbeddingsOptions): Provider {
+function createProvider({ url, model, apiKey = '' }: EmbeddingsOptions): Provider {
   return typeof model === 'string' ? endpointProvider(String(url), model, apiKey.trim()) : sdkProvider(model);
 }
 
 /** Parses an environment variable as off (false), on with the default model (true), or a model name. */
-function modelIn(variable = ''): boolean | string {
+function parseModelVariable(variable = ''): boolean | string {
   return /^(?:|0|false|off|no)$/i.test(variable) ? false : /^(?:1|true|on|yes)$/i.test(variable) || variable;
 }
 
@@ -128,7 +128,7 @@ function fromEnvironment(env: NodeJS.ProcessEnv): Embeddings {
     ['documentPrefix', 'SKEIN_EMBEDDINGS_DOCUMENT_PREFIX'],
   ] as const;
   const [url = '', model = ''] = variables.map(([, variable]) => env[variable]);
-  const local = modelIn(env['SKEIN_EMBEDDINGS_LOCAL']);
+  const local = parseModelVariable(env['SKEIN_EMBEDDINGS_LOCAL']);
   if (url + model === '' && local === false) return false;
   if (url + model !== '' && local !== false)
     throw new InvalidOptionError('SKEIN_EMBEDDINGS_LOCAL cannot be combined with SKEIN_EMBEDDINGS_URL or SKEIN_EMBEDDINGS_MODEL');

@@ -4,7 +4,7 @@ import type { memory } from '../../core/contracts/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
 import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
-import { removeProposals, type Unlearned } from './unlearned.ts';
+import { removeProposals, type PendingLearnRequest } from './unlearned.ts';
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance
@@ -33,7 +33,7 @@ interface Eraser {
   readonly say: (request: { id: string; reason?: string }) => Promise<memory.MemoryAnswer>;
   /** Resolves when the copies are erased and the files are scrubbed. */
   readonly finished: () => Promise<void>;
-  readonly unlearned: () => Promise<readonly Unlearned[]>;
+  readonly unlearned: () => Promise<readonly PendingLearnRequest[]>;
 }
 
 export async function forgetMemories(eraser: Eraser, given: readonly string[], reason: string | undefined): Promise<Erasure> {
@@ -56,10 +56,10 @@ export async function forgetMemories(eraser: Eraser, given: readonly string[], r
   const reports = erased.map((id) => erasureReport(records, id));
   const isLeft = ({ id, reason: why }: KeptMemory): boolean => why === 'refused' || records.engram(id) !== null;
   const kept = new Map([...reports.flatMap((each) => each.kept), ...refused].filter(isLeft).map((each) => [each.id, each]));
-  const gone = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
-  await removeProposals(eraser.home, repeating([...gone.values()]));
-  const pending = await pendingWithText(eraser, gone);
-  const repeated = withText(records, [...gone.values()]);
+  const erasedTexts = new Map(erased.flatMap((id) => (texts.get(id) == null ? [] : [[id, texts.get(id)!] as const])));
+  await removeProposals(eraser.home, textMatcher([...erasedTexts.values()]));
+  const pending = await pendingWithText(eraser, erasedTexts);
+  const repeated = idsWithText(records, [...erasedTexts.values()]);
   return {
     erased,
     copies: reports.reduce((sum, { copies }) => sum + copies, 0),
@@ -83,8 +83,8 @@ async function pendingWithText({ unlearned }: Eraser, texts: ReadonlyMap<string,
   for (let polls = 0; texts.size > 0; polls++) {
     const requests = await unlearned();
     const kept = [...texts].flatMap(([id, text]): KeptMemory[] => {
-      const repeats = repeating([text]);
-      const places = [...new Set(requests.flatMap((one) => (repeats(one.text) ? [one.place] : [])))].join(', ');
+      const matches = textMatcher([text]);
+      const places = [...new Set(requests.flatMap((one) => (matches(one.text) ? [one.place] : [])))].join(', ');
       const message = `its text is also in a ctx.learn that is not stored (${places}); the running fleet stores or deletes that, unless it is a dead letter`;
       return places === '' ? [] : [{ id, reason: 'pending', message }];
     });
@@ -94,24 +94,24 @@ async function pendingWithText({ unlearned }: Eraser, texts: ReadonlyMap<string,
   return [];
 }
 
-function withText(records: MemoryRecords, texts: readonly string[]): readonly string[] {
+function idsWithText(records: MemoryRecords, texts: readonly string[]): readonly string[] {
   if (texts.length === 0) return [];
-  const repeats = repeating(texts);
+  const matches = textMatcher(texts);
   const ids: string[] = [];
-  for (const { id, text } of records.engrams()) if (repeats(text)) ids.push(id);
+  for (const { id, text } of records.engrams()) if (matches(text)) ids.push(id);
   return ids;
 }
 
 /** Returns a predicate for whether a text equals or quotes one of these, ignoring case and spacing. */
-export function repeating(texts: readonly string[]): (text: string) => boolean {
-  const whole = new Set(texts.map(comparable));
-  const quotes = [...whole].filter(({ length }) => length >= QUOTE_CHARS_MIN);
+export function textMatcher(texts: readonly string[]): (text: string) => boolean {
+  const normalizedTexts = new Set(texts.map(normalizeText));
+  const quotes = [...normalizedTexts].filter(({ length }) => length >= QUOTE_CHARS_MIN);
   return (text) => {
-    const said = comparable(text);
-    return whole.has(said) || quotes.some((quote) => said.includes(quote));
+    const normalized = normalizeText(text);
+    return normalizedTexts.has(normalized) || quotes.some((quote) => normalized.includes(quote));
   };
 }
 
-function comparable(text: string): string {
+function normalizeText(text: string): string {
   return text.normalize('NFKC').toLowerCase().replaceAll(/\s+/g, ' ').trim();
 }

@@ -5,14 +5,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { memoryConsensus } from '../../core/contracts/index.ts';
-import { InvalidOptionError, messageOf, StorageError } from '../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage, StorageError } from '../../core/kernel/index.ts';
 import { readCard } from './card.ts';
 import { aGroup, type ConsensusGroup } from './consensus-options.ts';
 import { byzantineQuorum, type Group, makeGroup, memberIndex } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryIdentity } from './keys.ts';
 import { hasMemory } from './location.ts';
-import { nameOf, readOrCreate } from './names.ts';
+import { memoryHostName, readOrCreate } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 
 const VERSION = 1;
@@ -36,11 +36,11 @@ export function readGroup(home: string, name: string): Group | null {
     const { version, ...stored } = JSON.parse(readFileSync(path, 'utf8')) as ConsensusGroup & { readonly version: unknown };
     const problem = version === VERSION ? aGroup(stored, 'group') : `it has version ${String(version)}, not ${VERSION}`;
     if (problem !== null) throw new Error(problem);
-    return groupOf(stored);
+    return buildGroup(stored);
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw new StorageError(
-      `cannot read the consensus group in ${path} (${messageOf(cause)}): copy the file from another member`,
+      `cannot read the consensus group in ${path} (${errorMessage(cause)}): copy the file from another member`,
       {
         cause,
       },
@@ -52,7 +52,7 @@ export function readGroup(home: string, name: string): Group | null {
  * Stores the group on first use. A different group is rejected later, because its members would not know this one's decisions.
  */
 export function joinGroup(home: string, { name, address, keys }: MemoryIdentity, given: ConsensusGroup): Group {
-  const group = groupOf(given);
+  const group = buildGroup(given);
   if (memberIndex(group, address, keys.publicKey) === -1)
     throw new InvalidOptionError(`the members of the consensus group do not include this memory (${address}): add its own card`);
   const stored = { version: VERSION, protocol: given.protocol, members: given.members, quorum: group.quorum };
@@ -67,14 +67,14 @@ export function joinGroup(home: string, { name, address, keys }: MemoryIdentity,
 
 /** The protocol and quorum of a memory's group, or null if it has none. Creates nothing. */
 export function storedGroup(options: MemoryOptions): (Pick<ConsensusGroup, 'protocol'> & { readonly quorum: number }) | null {
-  return options.host === undefined && !hasMemory(options.home) ? null : readGroup(options.home, options.host ?? nameOf(options));
+  return options.host === undefined && !hasMemory(options.home) ? null : readGroup(options.home, options.host ?? memoryHostName(options));
 }
 
 export function groupPath(home: string, name: string): string {
   return join(home, 'memory', `${name}.group`);
 }
 
-function groupOf({ protocol, members, quorum }: ConsensusGroup): Group {
+function buildGroup({ protocol, members, quorum }: ConsensusGroup): Group {
   const cards = members.map((each) => readCard(each)!);
   const repeated = cards.find((card, i) => cards.findIndex(({ host, key }) => host === card.host || key === card.key) !== i);
   const problem =

@@ -5,13 +5,13 @@
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { hex, messageOf } from '../../core/kernel/index.ts';
+import { hex, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import type { RecordSource, Register } from '../../core/ports/index.ts';
 import type { Memory } from './client.ts';
 import type { ScopeSettings } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
-import { idOf } from './names.ts';
+import { hostIdFromAddress } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 
 const PREFIX = 'memory/instance/';
@@ -49,7 +49,7 @@ export async function followInstances(
     (queue = queue
       .then(() => (isStopped ? undefined : task()))
       .catch((error: unknown) => {
-        if (!isStopped) warn(`the memory of ${opened.agent} cannot sync with its other instances: ${messageOf(error)}`);
+        if (!isStopped) warn(`the memory of ${opened.agent} cannot sync with its other instances: ${errorMessage(error)}`);
       }));
 
   const announce = async (): Promise<void> => {
@@ -58,12 +58,12 @@ export async function followInstances(
       return [...new Set([...replicas.map(({ key }) => key), ...others])].toSorted();
     });
     const value = JSON.stringify({ ...own, authors } satisfies Announcement);
-    if (value !== announced && (await put(register, PREFIX + idOf(address), value))) announced = value;
+    if (value !== announced && (await put(register, PREFIX + hostIdFromAddress(address), value))) announced = value;
   };
 
   const adopt = async (other: Announcement): Promise<void> => {
     if (other.agent !== own.agent || other.address === address) return;
-    if (nats === undefined && !existsSync(join(home, 'hosts', idOf(other.address)))) return; // that host's directory was deleted
+    if (nats === undefined && !existsSync(join(home, 'hosts', hostIdFromAddress(other.address)))) return; // that host's directory was deleted
     for (const [i, scope] of scopes.entries()) {
       // oxlint-disable-next-line no-await-in-loop -- each is one commit
       await opened.letHold(scope, other, { authors: [other.key, ...(other.authors[i] ?? [])] }).catch((error: unknown) => {

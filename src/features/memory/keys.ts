@@ -6,10 +6,10 @@ import { memory } from '../../core/contracts/index.ts';
 import { fromHex } from '../../core/kernel/index.ts';
 import { KeyBoxes } from './core/index.ts';
 import type { KeyPair } from '../../core/protocol/index.ts';
-import { masterOf, openCrypto, openSeed, SegmentKeys, type SegmentOf } from '../../runtime/embedded/index.ts';
+import { deriveMasterKey, openCrypto, openSeed, SegmentKeys, type SegmentResolver } from '../../runtime/embedded/index.ts';
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
-import { addressOf, nameOf, passphraseOf, readOrCreate } from './names.ts';
+import { memoryAddress, memoryHostName, resolvePassphrase, readOrCreate } from './names.ts';
 /** The name of the signing seed in an encrypted memory's key file. */
 export const AUTHOR = 'author';
 
@@ -28,12 +28,12 @@ export interface MemoryIdentity {
 /** Reads a memory's identity from its files, and creates the keys on first use. */
 export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIdentity> {
   const { home, host } = options;
-  const [name, address] = [nameOf(options), addressOf(options)];
+  const [name, address] = [memoryHostName(options), memoryAddress(options)];
   const { crypto } = await openCrypto();
   const path = join(home, 'memory', ...(host === undefined ? [] : [host]), 'author.seed');
   const open = (): Uint8Array => openSeed(path, `the memory in ${home}`, crypto);
   const encryption = encryptionKeys(options);
-  const seed = encryption === null ? open() : encryption.hold(AUTHOR, open);
+  const seed = encryption === null ? open() : encryption.getOrAdd(AUTHOR, open);
   if (encryption !== null && existsSync(path)) shred(path);
   const secret = readOrCreate(join(home, 'memory', 'shared.secret'), () => randomBytes(32).toString('hex'));
   const keys = crypto.keyPair(seed);
@@ -54,10 +54,10 @@ export function shareSecret(home: string, secret: string): void {
 
 /** The at-rest keys of an encrypted memory, or null if it is not encrypted. */
 export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
-  const [{ home }, passphrase] = [options, passphraseOf(options)];
-  const name = nameOf(options);
+  const [{ home }, passphrase] = [options, resolvePassphrase(options)];
+  const name = memoryHostName(options);
   const path = join(home, 'memory', `${name}.keys`);
-  if (passphrase !== '') return new SegmentKeys({ path, master: masterOf(passphrase, `memory ${name}`) });
+  if (passphrase !== '') return new SegmentKeys({ path, master: deriveMasterKey(passphrase, `memory ${name}`) });
   if (existsSync(path))
     throw new MemoryRefused('denied', `the memory in ${home} is encrypted: set SKEIN_MEMORY_KEY to its passphrase`);
   return null;
@@ -67,7 +67,7 @@ export function encryptionKeys(options: MemoryOptions): SegmentKeys | null {
  * Selects the encryption key (segment) of a record. The operations of one scope share a key, as do the memory entries of one log.
  * Other records use their table's key.
  */
-export const segmentOf: SegmentOf = (room, table, key) =>
-  room === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)
+export const encryptionSegment: SegmentResolver = (actor, table, key) =>
+  actor === memory.MEMORY_ROOM && (table === 'log' || table === memory.ENGRAM_TABLE)
     ? `${table} ${key.slice(0, 16)}`
-    : `${room} ${table}`;
+    : `${actor} ${table}`;

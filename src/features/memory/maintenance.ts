@@ -3,21 +3,21 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
-import { recordsOf, SUMMARY_TABLE } from './core/index.ts';
+import { scopeRecordFilter, SUMMARY_TABLE } from './core/index.ts';
 import { type StoredWrite, StoreError } from '../../core/ports/index.ts';
-import { masterOf, openCrypto, readStore, renewStore, SegmentKeys, unsealed, witnessOf } from '../../runtime/embedded/index.ts';
-import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { deriveMasterKey, openCrypto, readStore, renewStore, SegmentKeys, decryptSegmentRecords, witnessPath } from '../../runtime/embedded/index.ts';
+import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { purgeVectors, removeVectors, VECTOR_SEGMENT } from './io/vectors/vector-file.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';
 import { forgetLedger } from '../../platform/witness.ts';
 import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
-import { nameOf, addressOf, idOf, agentOf, isOfAnother } from './names.ts';
-import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, segmentOf } from './keys.ts';
+import { memoryHostName, memoryAddress, hostIdFromAddress, operatingAgent, isOtherAgentsScope } from './names.ts';
+import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, encryptionSegment } from './keys.ts';
 import { groupPath } from './group-file.ts';
 import { hostNames } from './stored.ts';
 import { decodeRecords } from './storage/encoding.ts';
-import { HOST_ROOM } from '../../core/contracts/host.ts';
+import { HOST_ACTOR } from '../../core/contracts/host.ts';
 
 export const BUSY_MS = 10_000; // another command normally holds the memory for less than a second
 const BUSY_AGAIN_MS = 50;
@@ -26,7 +26,7 @@ const BUSY_AGAIN_MS = 50;
  * The file that records the last run that was learned from. It survives the deletion of all memories, so that old runs are not
  * learned again.
  */
-const RUNS_MARK = 'runs-forgotten';
+const RUNS_FORGOTTEN_FILE = 'runs-forgotten';
 
 /**
  * Deletes a memory and its keys. Other replicas, and the other memories of the state directory, keep their data.
@@ -36,13 +36,13 @@ const RUNS_MARK = 'runs-forgotten';
 export function forgetMemory(options: MemoryOptions): void {
   const { home, host, realm = MEMORY_REALM } = options;
   if (!isStored(options)) return;
-  const pid = holderOf(options);
+  const pid = holderProcessId(options);
   if (pid !== null) {
     throw new MemoryRefused('unavailable', `cannot delete the memory in ${home}: process ${pid} has it open; close it first`);
   }
-  const name = nameOf(options);
-  rmSync(join(home, 'hosts', idOf(addressOf(options))), { recursive: true, force: true });
-  forgetLedger(witnessOf(home), `host/${realm}/${name}`);
+  const name = memoryHostName(options);
+  rmSync(join(home, 'hosts', hostIdFromAddress(memoryAddress(options))), { recursive: true, force: true });
+  forgetLedger(witnessPath(home), `host/${realm}/${name}`);
   const directory = join(home, 'memory');
   for (const secret of [`${name}.keys`, join(host ?? '', 'author.seed')].map((file) => join(directory, file)))
     if (existsSync(secret)) shred(secret);
@@ -53,7 +53,7 @@ export function forgetMemory(options: MemoryOptions): void {
   rmSync(groupPath(home, name), { force: true });
   if (host === undefined) rmSync(join(directory, 'host'));
   if (hasMemory(home) || hostNames(home).length > 0) return;
-  const all = existsSync(join(directory, RUNS_MARK)) ? readdirSync(directory).filter((file) => file !== RUNS_MARK) : [''];
+  const all = existsSync(join(directory, RUNS_FORGOTTEN_FILE)) ? readdirSync(directory).filter((file) => file !== RUNS_FORGOTTEN_FILE) : [''];
   for (const file of all) rmSync(join(directory, file), { recursive: true, force: true });
 }
 
@@ -61,10 +61,10 @@ export function forgetMemory(options: MemoryOptions): void {
  * Returns the id of the process that has the memory open, or null. A damaged store counts as closed, so that it can still be
  * deleted.
  */
-function holderOf(options: MemoryOptions): number | null {
-  const path = join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+function holderProcessId(options: MemoryOptions): number | null {
+  const path = join(options.home, 'hosts', hostIdFromAddress(memoryAddress(options)), 'store.db');
   try {
-    const opened = existsSync(path) ? lookAtStore(path)?.opened : null;
+    const opened = existsSync(path) ? readStoreStatus(path)?.opened : null;
     return opened?.alive === true ? opened.pid : null;
   } catch (error) {
     if (error instanceof StoreError && error.code !== 'busy') return null;
@@ -78,7 +78,7 @@ function holderOf(options: MemoryOptions): number | null {
  */
 function whenClosed(options: MemoryOptions): Promise<void> {
   const check = async (): Promise<void> => {
-    const pid = isStored(options) ? holderOf(options) : null;
+    const pid = isStored(options) ? holderProcessId(options) : null;
     if (pid !== null) throw new StoreError('busy', `the memory in ${options.home} is in use by process ${pid}: close it first`);
   };
   return whenFree(check, Date.now() + BUSY_MS);
@@ -98,8 +98,8 @@ export async function rekeyMemory(options: MemoryOptions, passphrase: string | n
       'invalid',
       `the memory in ${options.home} is not encrypted: set SKEIN_MEMORY_KEY to a passphrase to encrypt it`,
     );
-  await whenFree(() => renew(options, identity, keys, true), Date.now() + BUSY_MS);
-  if (passphrase !== null) keys.rewrap(masterOf(passphrase, `memory ${identity.name}`));
+  await whenFree(() => purgeAndRotate(options, identity, keys, true), Date.now() + BUSY_MS);
+  if (passphrase !== null) keys.rewrap(deriveMasterKey(passphrase, `memory ${identity.name}`));
 }
 
 /**
@@ -107,7 +107,7 @@ export async function rekeyMemory(options: MemoryOptions, passphrase: string | n
  * Rejects for any other scope. Close the memory first.
  */
 export async function dropScope(options: MemoryOptions, scope: string): Promise<number> {
-  if (!isOfAnother(agentOf(options), scope))
+  if (!isOtherAgentsScope(operatingAgent(options), scope))
     throw new MemoryRefused(
       'invalid',
       `${scope} is not another agent's private scope: erase its memories individually with skein memory forget ID`,
@@ -117,39 +117,39 @@ export async function dropScope(options: MemoryOptions, scope: string): Promise<
   const { crypto } = await openCrypto();
   const records = committedRecords(options);
   const names = records.flatMap(({ table, key }) => (table === 'scope' ? [key] : []));
-  const isOf = recordsOf(scope, names, crypto);
-  const goes = ({ value, ...rest }: StoredWrite): boolean => isOf({ ...rest, value: JSON.parse(value) as Json });
-  await whenFree(() => renew(options, identity, encryptionKeys(options), true, goes), Date.now() + BUSY_MS);
-  return records.filter((each) => each.table === memory.ENGRAM_TABLE && goes(each)).length;
+  const belongsToScope = scopeRecordFilter(scope, names, crypto);
+  const shouldDrop = ({ value, ...rest }: StoredWrite): boolean => belongsToScope({ ...rest, value: JSON.parse(value) as Json });
+  await whenFree(() => purgeAndRotate(options, identity, encryptionKeys(options), true, shouldDrop), Date.now() + BUSY_MS);
+  return records.filter((each) => each.table === memory.ENGRAM_TABLE && shouldDrop(each)).length;
 }
 
 /**
- * Purges the records that `goes` selects (by default, the markers left by erasures) and rotates the affected keys, which makes
+ * Purges the records that `shouldDrop` selects (by default, the markers left by erasures) and rotates the affected keys, which makes
  * old copies of the store unreadable. With `all`, rotates every key.
  */
-export async function renew(
+export async function purgeAndRotate(
   { home, realm = MEMORY_REALM }: MemoryOptions,
   { address, name }: MemoryIdentity,
   keys: SegmentKeys | null,
   all: boolean,
-  goes: (record: StoredWrite) => boolean = isErasureMark,
+  shouldDrop: (record: StoredWrite) => boolean = isErasureMark,
 ): Promise<void> {
-  const host = idOf(address);
-  const sealing = keys === null ? null : { keys, segmentOf };
+  const host = hostIdFromAddress(address);
+  const sealing = keys === null ? null : { keys, segmentOf: encryptionSegment };
   // An unencrypted store needs no records rewritten, so its large tables are not read.
   const large = ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE].map((table) => [memory.MEMORY_ROOM, table] as const);
-  const unread = keys === null && goes === isErasureMark ? [...large, [HOST_ROOM, 'seen'] as const] : [];
+  const unread = keys === null && shouldDrop === isErasureMark ? [...large, [HOST_ACTOR, 'seen'] as const] : [];
   await renewStore(
     { path: join(home, 'hosts', host, 'store.db'), realm, host },
     sealing,
     (records) => {
-      const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && goes(each));
+      const drop = records.filter((each) => each.room === memory.MEMORY_ROOM && shouldDrop(each));
       if (drop.length === 0 && !all) return null;
       removeIndex(join(home, 'memory', `${name}.index`)); // the index contains the text too, and is rebuilt on demand
       const ids = drop.flatMap(({ table, key }) => (table === memory.ENGRAM_TABLE ? [key] : []));
       purgeVectors(join(home, 'memory', `${name}.vectors`), keys, ids);
       // Rotate neither the signing seed nor the vectors' key, although they are in the same key file.
-      const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => segmentOf(room, table, key)!)]);
+      const used = new Set([...(keys?.segments ?? []), ...records.map(({ room, table, key }) => encryptionSegment(room, table, key)!)]);
       used.delete(AUTHOR);
       used.delete(VECTOR_SEGMENT);
       return { drop, segments: all ? used : new Set([...used].filter(affectedSegments(records, drop))) };
@@ -171,8 +171,8 @@ function affectedSegments(records: readonly StoredWrite[], erased: readonly Stor
   const logs = new Set<string>();
   for (const { table, key } of records) if (table === 'log' && scopes.has(key.slice(0, 16))) logs.add(key.split('/')[1]!);
   return (segment) => {
-    const [table, of = ''] = segment.split(' ');
-    return table === 'log' ? scopes.has(of) : table === memory.ENGRAM_TABLE ? logs.has(of) : true;
+    const [table, prefix = ''] = segment.split(' ');
+    return table === 'log' ? scopes.has(prefix) : table === memory.ENGRAM_TABLE ? logs.has(prefix) : true;
   };
 }
 
@@ -183,12 +183,12 @@ export function removeIndex(path: string): void {
 /** Reads a memory's committed records without opening it. */
 export function committedRecords(options: MemoryOptions): readonly StoredWrite[] {
   if (!isStored(options)) return [];
-  const path = join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+  const path = join(options.home, 'hosts', hostIdFromAddress(memoryAddress(options)), 'store.db');
   if (!existsSync(path)) return [];
   const keys = encryptionKeys(options);
   const { records } = readStore(path);
   const own = records.filter(({ room }) => room === memory.MEMORY_ROOM);
-  return decodeRecords(keys === null ? own : unsealed(own, keys, segmentOf));
+  return decodeRecords(keys === null ? own : decryptSegmentRecords(own, keys, encryptionSegment));
 }
 
 /** Retries `open` while another process holds the store, until the time `until`. */

@@ -4,7 +4,7 @@
  */
 import { runInNewContext } from 'node:vm';
 import { memory } from '../../core/contracts/index.ts';
-import { describeValue, InvalidOptionError, messageOf } from '../../core/kernel/index.ts';
+import { describeValue, InvalidOptionError, errorMessage } from '../../core/kernel/index.ts';
 import { warn } from '../../platform/callbacks.ts';
 import { type ConflictRules, DEFAULTS, isMergedFact, rulesProblem } from './core/index.ts';
 
@@ -30,7 +30,7 @@ export function guardedMerge(merge: MergeFunction): MergeFunction {
       if (problem === null) return verdict as MergeResult;
       warn(`onConflict returned ${describeValue(result)}, ${problem}; conflict ${id} stays open`);
     } catch (error) {
-      warn(`onConflict failed: ${messageOf(error)}; conflict ${id} stays open`);
+      warn(`onConflict failed: ${errorMessage(error)}; conflict ${id} stays open`);
     }
     return null;
   };
@@ -79,7 +79,7 @@ function guardedRule(kind: string, custom: CustomRule): CustomRule {
       if (text instanceof Promise) text.catch(() => {});
       problem = `it returned ${describeValue(text)} instead of a text of 1 to ${memory.TEXT_CHARS_MAX} characters`;
     } catch (error) {
-      problem = messageOf(error);
+      problem = errorMessage(error);
     }
     failed.add(key);
     warn(`the custom rule for ${kind} conflicts failed: ${problem}; the conflict stays open`);

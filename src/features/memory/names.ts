@@ -6,16 +6,16 @@ import { randomBytes } from 'node:crypto';
 import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { wholeOf } from './core/index.ts';
-import { makeHome } from '../../runtime/embedded/index.ts';
+import { baseScopeName } from './core/index.ts';
+import { createStateDirectory } from '../../runtime/embedded/index.ts';
 import { MEMORY_REALM } from './location.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
-import { dataKeyOf } from '../../runtime/embedded/store/encryption.ts';
+import { loadDataKey } from '../../runtime/embedded/store/encryption.ts';
 import type { MemoryOptions } from './options.ts';
 
 /** The host name of a memory within its state directory. */
-export function nameOf({ home, host }: MemoryOptions): string {
-  makeHome(home);
+export function memoryHostName({ home, host }: MemoryOptions): string {
+  createStateDirectory(home);
   return host ?? readOrCreate(join(home, 'memory', 'host'), () => randomBytes(6).toString('hex'));
 }
 
@@ -23,26 +23,26 @@ export function nameOf({ home, host }: MemoryOptions): string {
  * Returns the memory's passphrase, or an empty string if it has none. The memory of an encrypted fleet derives one from the
  * fleet's data key.
  */
-export function passphraseOf({ home, host = '', passphrase }: MemoryOptions): string {
+export function resolvePassphrase({ home, host = '', passphrase }: MemoryOptions): string {
   const fleet = host.startsWith('fleet-') ? join(home, 'hosts', hostId('flow', host.slice('fleet-'.length))) : null;
-  return passphrase ?? (process.env.SKEIN_MEMORY_KEY || (fleet && dataKeyOf(fleet)?.derive('memory')) || '');
+  return passphrase ?? (process.env.SKEIN_MEMORY_KEY || (fleet && loadDataKey(fleet)?.derive('memory')) || '');
 }
 
-export function addressOf(options: MemoryOptions): string {
-  return hostAddress(options.realm ?? MEMORY_REALM, nameOf(options));
+export function memoryAddress(options: MemoryOptions): string {
+  return hostAddress(options.realm ?? MEMORY_REALM, memoryHostName(options));
 }
 
 /** Whether a scope is the private scope of a different agent. */
-export function isOfAnother(agent: string, scope: string): boolean {
-  return scope.startsWith('agent/') && wholeOf(scope) !== `agent/${agent.slice(agent.indexOf('/') + 1)}`;
+export function isOtherAgentsScope(agent: string, scope: string): boolean {
+  return scope.startsWith('agent/') && baseScopeName(scope) !== `agent/${agent.slice(agent.indexOf('/') + 1)}`;
 }
 
-export function idOf(address: string): string {
+export function hostIdFromAddress(address: string): string {
   return address.slice(address.indexOf('/') + 1);
 }
 
 /** The agent that operates a memory. */
-export function agentOf({ agent, realm }: MemoryOptions): string {
+export function operatingAgent({ agent, realm }: MemoryOptions): string {
   return agent ?? personAgent(realm);
 }
 
@@ -59,14 +59,14 @@ export function readOrCreate(path: string, make: () => string): string {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
     mkdirSync(join(path, '..'), { recursive: true, mode: 0o700 });
-    const beside = `${path}.${process.pid}`;
-    writeFileSync(beside, make(), { mode: 0o600 });
+    const temporary = `${path}.${process.pid}`;
+    writeFileSync(temporary, make(), { mode: 0o600 });
     try {
-      linkSync(beside, path); // atomic: two racing processes both read the winner's file
-    } catch (second) {
-      if ((second as NodeJS.ErrnoException).code !== 'EEXIST') throw second;
+      linkSync(temporary, path); // atomic: two racing processes both read the winner's file
+    } catch (linkError) {
+      if ((linkError as NodeJS.ErrnoException).code !== 'EEXIST') throw linkError;
     } finally {
-      rmSync(beside);
+      rmSync(temporary);
     }
     return readFileSync(path, 'utf8').trim();
   }

@@ -7,26 +7,26 @@ import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
-import { messageOf, StorageError } from '../../core/kernel/index.ts';
-import { type CustomFold, type MemoryConfig, MemoryRoom, type Value, YJS } from './core/index.ts';
+import { errorMessage, StorageError } from '../../core/kernel/index.ts';
+import { type CustomFold, type MemoryConfig, MemoryActor, type Value, YJS } from './core/index.ts';
 import { ruleGate } from '../../core/host/index.ts';
 import type { Gate, RecordWrite } from '../../core/ports/index.ts';
 import { openCrypto, PolicyFiles, type SqliteStore } from '../../runtime/embedded/index.ts';
 import { checkIndexFormat } from './io/recall/index-file.ts';
 import { MemoryIndex } from './io/recall/memory-index.ts';
 import { MEMORY_REALM } from './location.ts';
-import { memoryTable } from './activities.ts';
+import { memoryActivities } from './activities.ts';
 import { CannotStart, openHost, type OpenHost } from '../../platform/open-host.ts';
-import { gateInForce } from '../../platform/policy/policy.ts';
+import { openActiveGate } from '../../platform/policy/policy.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { memoryCommands } from './remote.ts';
-import { agentOf, idOf, passphraseOf } from './names.ts';
+import { operatingAgent, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import { memoryIdentity, encryptionKeys } from './keys.ts';
-import { renew, removeIndex } from './maintenance.ts';
+import { purgeAndRotate, removeIndex } from './maintenance.ts';
 import { whenAvailable } from './waiting.ts';
 import { Memory } from './client.ts';
 import { Vectors } from './embeddings-vectors.ts';
-import { rerankerOf } from './embeddings.ts';
+import { resolveReranker } from './embeddings.ts';
 import { connectGroup, withGroup } from './group-member.ts';
 import { MemoryMetrics } from './health.ts';
 import { followInstances } from './instances.ts';
@@ -35,7 +35,7 @@ import { redisSharing } from './shared/redis.ts';
 import { StreamBus } from './stream-bus.ts';
 import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
-import { repairs } from './storage/repair.ts';
+import { createDamageHandler } from './storage/repair.ts';
 
 // A scrub rewrites the files to remove erased text, so it waits to batch erasures unless a caller needs it.
 const SCRUB_DELAY_MS = 1000;
@@ -45,7 +45,7 @@ export type { MemoryStats } from './stats.ts';
 export { MemoryRefused } from './errors.ts';
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
 export { committedRecords, dropScope, forgetMemory, rekeyMemory } from './maintenance.ts';
-export { isOfAnother, personAgent } from './names.ts';
+export { isOtherAgentsScope, personAgent } from './names.ts';
 export type { MemoryOptions, MemoryPlan } from './options.ts';
 export { type Sharing, sharing } from './sharing.ts';
 
@@ -64,22 +64,22 @@ export { type Sharing, sharing } from './sharing.ts';
 export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const checked = checkedMemoryOptions(given);
   const { home, realm = MEMORY_REALM, config = {} } = checked;
-  const agent = agentOf(checked);
+  const agent = operatingAgent(checked);
   const identity = await memoryIdentity(checked).catch((cause: unknown) => {
     if (!['ENOSPC', 'EDQUOT'].includes((cause as NodeJS.ErrnoException).code ?? '')) throw cause;
-    throw new StorageError(`the memory in ${home} cannot open: ${messageOf(cause)}`, { cause });
+    throw new StorageError(`the memory in ${home} cannot open: ${errorMessage(cause)}`, { cause });
   });
   const { group, options } = withGroup(checked, identity);
   const { peers = 'none' } = options;
   const { crypto } = await openCrypto();
   const keys = encryptionKeys(options);
-  const passphrase = passphraseOf(options);
+  const passphrase = resolvePassphrase(options);
   // The index contains plain text, so an encrypted memory keeps it in RAM only.
   const path = join(home, 'memory', `${identity.name}.index`);
   if (keys !== null) removeIndex(path);
   if (existsSync(path)) checkIndexFormat(path);
-  const gate = policyOf(home);
-  const id = idOf(identity.address);
+  const gate = createPolicyGate(home);
+  const id = hostIdFromAddress(identity.address);
   const store = new MemoryStore({ path: join(home, 'hosts', id, 'store.db'), realm, host: id }, keys);
   const { records } = store;
   const vectors = new Vectors(options, { path: join(home, 'memory', `${identity.name}.vectors`), keys, records }, [
@@ -93,23 +93,23 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
   const sharing = options.redis === undefined ? options.shared : redisSharing(options.redis, realm, agent, passphrase);
-  const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => remembered.settled());
-  store.onDamaged = repairs(home, opened.promise, metrics);
+  const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => client.settled());
+  store.onDamaged = createDamageHandler(home, opened.promise, metrics);
   let file: SqliteStore | null = null;
   let scrubbing: Promise<void> = Promise.resolve();
-  let due = false; // a pending scrub also covers later erasures
-  let hurry = new AbortController();
+  let isScrubPending = false; // a pending scrub also covers later erasures
+  let skipDelay = new AbortController();
   const scrub = async (): Promise<void> => {
-    await sleep(SCRUB_DELAY_MS, null, { signal: hurry.signal }).catch(() => {});
-    due = false;
+    await sleep(SCRUB_DELAY_MS, null, { signal: skipDelay.signal }).catch(() => {});
+    isScrubPending = false;
     index.scrub();
     await vectors.scrub();
     await new Promise<void>((resolve, reject) => file!.scrub((error) => (error === null ? resolve() : reject(error))));
   };
   const scrubSoon = (): void => {
-    if (due) return;
-    due = true;
-    hurry = new AbortController();
+    if (isScrubPending) return;
+    isScrubPending = true;
+    skipDelay = new AbortController();
     scrubbing = scrubbing.catch(() => {}).then(scrub);
     scrubbing.catch(() => {}); // `erase` reports the error
   };
@@ -119,14 +119,14 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     if (!loaded && writes.some(({ table, value }) => table === memory.ERASED_TABLE && value !== null)) scrubSoon();
   };
   const scrubNow = (): Promise<void> => {
-    hurry.abort();
+    skipDelay.abort();
     return scrubbing;
   };
   const scrubbed = async (): Promise<void> => {
     await link?.sync();
     await scrubNow();
   };
-  const room = (): MemoryRoom => {
+  const actor = (): MemoryActor => {
     const { address: host, keys: author, secret } = identity;
     const own: Partial<MemoryConfig> = {
       operators: [agent],
@@ -136,7 +136,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       // Disable compaction with a shared store, because erasing from a compacted scope rewrites all of it there.
       ...(link === null ? {} : { retention: Infinity }),
     };
-    return new MemoryRoom({
+    return new MemoryActor({
       crypto,
       keys: author,
       host,
@@ -144,7 +144,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       epochSeed: randomInt(2 ** 32),
       gate,
       config: { ...own, ...config },
-      folds: foldsOf(options),
+      folds: documentFolds(options),
       stored: records,
       relay: link?.turns,
       group,
@@ -155,17 +155,17 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     openHost({
       realm,
       name: identity.name,
-      rooms: [room],
+      rooms: [actor],
       home,
       peers,
       ...(options.nats === undefined ? {} : { nats: options.nats }),
       rules: [{ kind: 'effect', name: `${memory.MEMORY_ROOM}.*` }],
       policy: () => gate,
       activities: {
-        table: memoryTable({
+        table: memoryActivities({
           ...options,
           similar: vectors.similar,
-          rerank: rerankerOf(options.reranker),
+          rerank: resolveReranker(options.reranker),
           index: () => index,
           register: async () => (await opened.promise).register,
         }),
@@ -192,12 +192,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const settled = async (): Promise<void> => {
     await vectors.close();
     if (!hasErased() && !store.exposed) return;
-    await renew(options, identity, keys, store.exposed).catch((error: unknown) => {
+    await purgeAndRotate(options, identity, keys, store.exposed).catch((error: unknown) => {
       if ((error as { code?: string }).code !== 'busy') throw error; // the process that holds the store purges it on close
     });
   };
   const linked = link?.wrap(host) ?? host;
-  const remembered: Memory = new Memory(identity, agent, {
+  const client: Memory = new Memory(identity, agent, {
     host: linked,
     index,
     metrics,
@@ -212,8 +212,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   });
   try {
     vectors.start();
-    await remembered.settled(); // finishes the work of a process that was killed
-    if (group !== null) await connectGroup(remembered, group, options.nats === undefined ? null : host.register);
+    await client.settled(); // finishes the work of a process that was killed
+    if (group !== null) await connectGroup(client, group, options.nats === undefined ? null : host.register);
     await link?.start();
   } catch (error) {
     await linked.close();
@@ -222,20 +222,20 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     throw error;
   }
   if (hasErased()) scrubSoon(); // the last process may have been killed between an erasure and its scrub
-  acceptStreams(remembered, streams);
+  acceptStreams(client, streams);
   // Do not follow other instances under PBFT: any holder of the realm's key could claim to be one, and receive this agent's
   // private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')
-    streams.onClose(await followInstances(remembered, host.register, records, options));
-  ready.resolve(remembered);
-  return remembered;
+    streams.onClose(await followInstances(client, host.register, records, options));
+  ready.resolve(client);
+  return client;
 }
 
 /**
  * Returns the custom merge function for Yjs documents, if `yjs` is given. It skips invalid updates, because any replica can sign
  * one.
  */
-function foldsOf({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
+function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
   const merge = (values: readonly Value[]): Value => {
     let merged: Uint8Array | null = null;
     for (const each of values) {
@@ -255,14 +255,14 @@ function foldsOf({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> {
  * that scope names allow. Effects are checked without their input, because the gate logs it, and search terms must not outlive
  * the erased memories that they matched.
  */
-function policyOf(home: string): Gate {
+function createPolicyGate(home: string): Gate {
   const files = new PolicyFiles(home);
   const own = { name: `${memory.MEMORY_ROOM}.*`, principal: '*', verdict: 'allow', reason: 'own-work' } as const;
   const ownWork = ruleGate([
     { ...own, kind: 'message' },
     { ...own, kind: 'effect' },
   ]);
-  const opened = gateInForce(files, ownWork, () => []); // memory uses built-in contracts only
+  const opened = openActiveGate(files, ownWork, () => []); // memory uses built-in contracts only
   if (!opened.ok) throw new CannotStart(opened.problem);
   const gate = opened.value;
   return {

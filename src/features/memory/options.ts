@@ -1,6 +1,6 @@
 /** The options that identify a memory and configure how it is opened. */
 import type { memory } from '../../core/contracts/index.ts';
-import { checkOptions, InvalidOptionError, is, messageOf, type OptionRules } from '../../core/kernel/index.ts';
+import { checkOptions, InvalidOptionError, is, errorMessage, type OptionRules } from '../../core/kernel/index.ts';
 import { withoutNulls } from '../../platform/host-options.ts';
 import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
@@ -12,7 +12,7 @@ import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
 import { aGroup, type ConsensusGroup } from './consensus-options.ts';
-import type { Unlearned } from './unlearned.ts';
+import type { PendingLearnRequest } from './unlearned.ts';
 
 /** The options of `openMemory`. */
 export interface MemoryOptions {
@@ -45,7 +45,7 @@ export interface MemoryOptions {
   /** @internal Shared stores other than `redis`. */
   readonly shared?: Sharing;
   /** @internal Lists a fleet's `ctx.learn` requests that are not stored yet. Default: reads those in the state directory. */
-  readonly unlearned?: () => Promise<readonly Unlearned[]>;
+  readonly unlearned?: () => Promise<readonly PendingLearnRequest[]>;
   /** @internal The budget and the halt scopes of the fleet that owns the memory. */
   readonly embeddingLimits?: EmbeddingAccount & { readonly haltScopes: readonly string[] };
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
@@ -160,7 +160,7 @@ export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory')
   try {
     return { ...options, config: { ...structuredClone(data), ...rules } };
   } catch (cause) {
-    throw new InvalidOptionError(`${owner}: "config" must be plain data (${messageOf(cause)})`, { cause });
+    throw new InvalidOptionError(`${owner}: "config" must be plain data (${errorMessage(cause)})`, { cause });
   }
 }
 

@@ -5,12 +5,12 @@
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
-import { addressOf, idOf, passphraseOf } from './names.ts';
+import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 
 const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
@@ -76,7 +76,7 @@ export interface Holder extends Pick<Memory, 'agent' | 'card'> {
 }
 
 /** The result of a call. Null if the memory was closed or its process ended first: the call may or may not have been applied. */
-export type Answered = { readonly value: unknown } | null;
+export type CallResult = { readonly value: unknown } | null;
 
 /** Runs one call on an open memory. */
 export function callMemory(
@@ -84,7 +84,7 @@ export function callMemory(
   method: unknown,
   args: readonly unknown[],
   scrubbed: () => Promise<void> = async () => {},
-): Promise<Answered> {
+): Promise<CallResult> {
   return opened.serve(async () => {
     const name = METHODS.find((one) => one === method);
     if (name !== undefined) return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
@@ -109,7 +109,7 @@ export function memoryCommands(
   { brief = false, onWanted }: Pick<MemoryOptions, 'brief' | 'onWanted'> = {},
 ): HostCommands {
   const uploads = new Uploads();
-  const call = async ({ method, args, upload, part, wanted }: Readonly<Record<string, unknown>>): Promise<Answered> => {
+  const call = async ({ method, args, upload, part, wanted }: Readonly<Record<string, unknown>>): Promise<CallResult> => {
     const opened = await ready;
     if (method === 'identify') {
       if (wanted === true) onWanted?.();
@@ -122,20 +122,20 @@ export function memoryCommands(
   return {
     memory: async (request) => {
       try {
-        if (passphrase !== '' && !timingSafeEqual(digest(String(request['proof'])), digest(proofOf(passphrase))))
+        if (passphrase !== '' && !timingSafeEqual(digest(String(request['proof'])), digest(passphraseProof(passphrase))))
           throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
         return { ok: true, answered: await call(request) };
       } catch (error) {
         return error instanceof MemoryRefused
           ? { ok: true, refused: { reason: error.reason, message: error.message } }
-          : { ok: false, detail: messageOf(error) };
+          : { ok: false, detail: errorMessage(error) };
       }
     },
   };
 }
 
-export function storeOf(options: MemoryOptions): string {
-  return join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+export function memoryStorePath(options: MemoryOptions): string {
+  return join(options.home, 'hosts', hostIdFromAddress(memoryAddress(options)), 'store.db');
 }
 
 /**
@@ -144,15 +144,15 @@ export function storeOf(options: MemoryOptions): string {
  */
 export async function findHolder(options: MemoryOptions, wanted = false): Promise<Holder | null> {
   const request = { verb: 'memory', method: 'identify', wanted, proof: proofFor(options) };
-  const answer = await askHost(storeOf(options), request, IDENTIFY_MS);
-  return typeof answer === 'string' || !answer.ok ? null : (resultOf(answer)!.value as Holder);
+  const answer = await askHost(memoryStorePath(options), request, IDENTIFY_MS);
+  return typeof answer === 'string' || !answer.ok ? null : (parseCallResult(answer)!.value as Holder);
 }
 
 /** Runs one call in the process that has the memory open. */
-export async function callHolder(options: MemoryOptions, method: string, args: readonly unknown[]): Promise<Answered> {
-  const [store, proof] = [storeOf(options), proofFor(options)];
-  const ask = async (request: object): Promise<Answered> =>
-    resultOf(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
+export async function callHolder(options: MemoryOptions, method: string, args: readonly unknown[]): Promise<CallResult> {
+  const [store, proof] = [memoryStorePath(options), proofFor(options)];
+  const ask = async (request: object): Promise<CallResult> =>
+    parseCallResult(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
   // Drop trailing undefined arguments, which JSON would turn into null.
   const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1);
   const bytes = Buffer.from(JSON.stringify(given));
@@ -188,7 +188,7 @@ class Uploads {
   }
 }
 
-function resultOf(answer: Awaited<ReturnType<typeof askHost>>): Answered {
+function parseCallResult(answer: Awaited<ReturnType<typeof askHost>>): CallResult {
   if (typeof answer === 'string') {
     if (/^(does not exist|cannot be reached|ended before)/.test(answer)) return null;
     throw new MemoryRefused('unavailable', `the program that has this memory open ${answer.split(':')[0]}`);
@@ -196,14 +196,14 @@ function resultOf(answer: Awaited<ReturnType<typeof askHost>>): Answered {
   if (!answer.ok) throw new MemoryRefused('invalid', answer.detail);
   const refused = answer['refused'] as Pick<MemoryRefused, 'reason' | 'message'> | undefined;
   if (refused !== undefined) throw new MemoryRefused(refused.reason, refused.message);
-  return answer['answered'] as Answered;
+  return answer['answered'] as CallResult;
 }
 
 function proofFor(options: MemoryOptions): string {
-  return proofOf(passphraseOf(options));
+  return passphraseProof(resolvePassphrase(options));
 }
 
-function proofOf(passphrase: string): string {
+function passphraseProof(passphrase: string): string {
   return digest(`skein memory command\n${passphrase}`).toString('hex');
 }
 

@@ -11,25 +11,25 @@ import type { MemoryRecords } from './records.ts';
 import { ANSWER_MS } from './requests.ts';
 import type { MemoryHost } from './shared/link.ts';
 
-export const SETTLING_MS = 5;
+export const SETTLE_POLL_MS = 5;
 const DELIVERED_MS = 5000;
 
 type Replicate = typeof memory.ReplicateIntent extends Contract<infer T> ? T : never;
 
 /**
- * Builds the request that adds a peer and its authors to a scope, or returns null if the scope already has them. `here` is this
+ * Builds the request that adds a peer and its authors to a scope, or returns null if the scope already has them. `ownRegion` is this
  * host's region.
  */
-export function withReplica(
+export function buildAddReplicaRequest(
   records: MemoryRecords,
-  here: string | null,
+  ownRegion: string | null,
   scope: string,
-  met: { readonly address: string; readonly key: string; readonly region: string | null },
+  peerInfo: { readonly address: string; readonly key: string; readonly region: string | null },
   options: { readonly authors?: readonly string[]; readonly region?: string | null },
 ): Replicate | null {
-  const [{ address, key, region }, { authors = [], region: stays = null }] = [met, options];
-  if (stays !== null && stays !== here) {
-    throw new MemoryRefused('region', `${scope} is restricted to region ${stays}, but this host is in ${here ?? 'no region'}`);
+  const [{ address, key, region }, { authors = [], region: requiredRegion = null }] = [peerInfo, options];
+  if (requiredRegion !== null && requiredRegion !== ownRegion) {
+    throw new MemoryRefused('region', `${scope} is restricted to region ${requiredRegion}, but this host is in ${ownRegion ?? 'no region'}`);
   }
   const settings = (records.get('scope', scope) ?? {}) as unknown as Partial<ScopeSettings>;
   const { replicas = [], authors: known = [] } = settings;
@@ -37,11 +37,11 @@ export function withReplica(
   const isPeer = replicas.some(({ host }) => host === address);
   if (isPeer && all.length === known.length) return null;
   const peer = isPeer ? [] : [{ host: address, key, region }];
-  const more = { replicas: [...replicas, ...peer], authors: all, ...(stays === null ? {} : { region: stays }) };
-  return { scope, ...more };
+  const settingsUpdate = { replicas: [...replicas, ...peer], authors: all, ...(requiredRegion === null ? {} : { region: requiredRegion }) };
+  return { scope, ...settingsUpdate };
 }
 
-export async function membershipArrived(records: MemoryRecords, federation: string, agent: string, host: string): Promise<void> {
+export async function waitForMembership(records: MemoryRecords, federation: string, agent: string, host: string): Promise<void> {
   // The membership itself arrives by sync, and until then the federation's scope can be neither read nor written.
   for (const until = Date.now() + ANSWER_MS; ;) {
     const { members } = (records.get('scope', `collective/${federation}`) ?? {}) as unknown as Partial<ScopeSettings>;
@@ -49,7 +49,7 @@ export async function membershipArrived(records: MemoryRecords, federation: stri
     if (Date.now() > until)
       throw new TimeoutError(`${federation} admitted ${agent}, but its membership did not arrive within ${ANSWER_MS / 1000} s`);
     // oxlint-disable-next-line no-await-in-loop -- polling
-    await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+    await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
   }
 }
 
@@ -58,9 +58,9 @@ export async function outboxEmptied(host: MemoryHost, peer: string): Promise<voi
   for (const until = Date.now() + DELIVERED_MS; Date.now() < until;) {
     const question: hosts.HostQuestion = { kind: 'outbox' };
     // oxlint-disable-next-line no-await-in-loop -- polling
-    const { peers } = (await host.ask(hosts.HOST_ROOM, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
+    const { peers } = (await host.ask(hosts.HOST_ACTOR, question)) as Extract<hosts.HostAnswer, { kind: 'outbox' }>;
     if (!peers.some(({ audience, pending }) => audience === peer && pending > 0)) return;
     // oxlint-disable-next-line no-await-in-loop
-    await new Promise((resolve) => setTimeout(resolve, SETTLING_MS));
+    await new Promise((resolve) => setTimeout(resolve, SETTLE_POLL_MS));
   }
 }

@@ -60,9 +60,9 @@ export class MemoryRequests {
     return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
   }
 
-  async learn(said: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
+  async learn(content: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
     checkArgument('learn', 'caller', caller, aCaller);
-    const request = (caller.user ?? caller.userKey) === undefined ? said : { ...said, scope: said?.scope ?? 'instance' };
+    const request = (caller.user ?? caller.userKey) === undefined ? content : { ...content, scope: content?.scope ?? 'instance' };
     return this.requestFor(caller, memory.LearnIntent, request);
   }
 
@@ -71,7 +71,7 @@ export class MemoryRequests {
     const answer = (await this.#host.say(
       contract,
       forUser(data, caller),
-      this.#headersOf(caller),
+      this.#callerHeaders(caller),
     )) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
@@ -94,7 +94,7 @@ export class MemoryRequests {
     return answer;
   }
 
-  async allPages<K extends keyof Pages>(ask: K, keyOf: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
+  async allPages<K extends keyof Pages>(ask: K, getKey: (each: Pages[K]) => string): Promise<readonly Pages[K][]> {
     const all: Pages[K][] = [];
     for (let after = ''; ;) {
       const question: MemoryQuestion = { ask, after };
@@ -102,18 +102,18 @@ export class MemoryRequests {
       const page = (await this.#host.ask(memory.MEMORY_ROOM, question)) as readonly Pages[K][];
       all.push(...page);
       if (page.length === 0) return all;
-      after = keyOf(page.at(-1)!);
+      after = getKey(page.at(-1)!);
     }
   }
 
   /**
-   * Sends a request and waits for the event that answers it. `about` returns the key on which the event is matched, which
+   * Sends a request and waits for the event that answers it. `getReplyKey` returns the key on which the event is matched, which
    * defaults to the request's id.
    */
   async requestEvent<T>(
     contract: Contract,
     data: unknown,
-    about?: (answer: Extract<memory.MemoryAnswer, { ok: true }>) => string,
+    getReplyKey?: (answer: Extract<memory.MemoryAnswer, { ok: true }>) => string,
     within: number = ANSWER_MS,
     caller: MemoryCaller = { agent: this.#agent },
   ): Promise<T> {
@@ -123,26 +123,26 @@ export class MemoryRequests {
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const expire = (): void => reject(new TimeoutError(`${contract.type} got no answer within ${within / 1000} s`));
-    const late = setTimeout(expire, Math.min(within, TIMER_MS_MAX));
-    let key = about?.({ ok: true }) ?? id;
+    const timer = setTimeout(expire, Math.min(within, TIMER_MS_MAX));
+    let key = getReplyKey?.({ ok: true }) ?? id;
     this.#waiting.set(key, resolve);
     try {
       const answer = (await this.#host.say(contract, request, {
-        ...this.#headersOf(caller),
+        ...this.#callerHeaders(caller),
         id,
       })) as unknown as memory.MemoryAnswer;
       if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-      key = about?.(answer) ?? id;
+      key = getReplyKey?.(answer) ?? id;
       this.#waiting.set(key, resolve);
       return (await promise) as T;
     } finally {
-      clearTimeout(late);
+      clearTimeout(timer);
       this.#waiting.delete(key);
       promise.catch(() => {});
     }
   }
 
-  #headersOf({ agent, correlation, idempotencyKey }: MemoryCaller): {
+  #callerHeaders({ agent, correlation, idempotencyKey }: MemoryCaller): {
     source: string;
     correlation?: Id;
     idempotencyKey?: string;
@@ -172,12 +172,12 @@ export class MemoryRequests {
         return;
       }
     }
-    this.#waiting.get(aboutOf(type, data) ?? correlation ?? '')?.(data);
+    this.#waiting.get(replyKey(type, data) ?? correlation ?? '')?.(data);
   }
 
   async #reply(from: string, question: string, text: string): Promise<void> {
-    const said = await this.#hooks.onAsked?.(from, text);
-    if (said !== undefined) await this.say(memory.TellIntent, { to: from, text: said, question });
+    const content = await this.#hooks.onAsked?.(from, text);
+    if (content !== undefined) await this.say(memory.TellIntent, { to: from, text: content, question });
   }
 }
 
@@ -203,7 +203,7 @@ interface Pages {
 }
 
 /** Returns the key on which to match an event that does not carry its request's id, or null for other events. */
-function aboutOf(type: string, data: unknown): string | null {
+function replyKey(type: string, data: unknown): string | null {
   if (type === memory.AdmittedEvent.type) return `join ${(data as memory.Joined).federation}`;
   if (type === memory.HeardEvent.type) return (data as memory.Heard).question;
   if (type !== memorySync.SyncedEvent.type) return null;

@@ -1,11 +1,11 @@
 /** Decides which memory scopes a sync over a stream offers to the peer. */
-import { type ScopeSettings, wholeOf } from './core/index.ts';
+import { type ScopeSettings, baseScopeName } from './core/index.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
-import { agentOf, isOfAnother } from './names.ts';
+import { operatingAgent, isOtherAgentsScope } from './names.ts';
 import { committedRecords } from './maintenance.ts';
 
 /** The peer of a sync, as it describes itself. */
-export interface Met {
+export interface SyncPeer {
   readonly address: string;
   /** Its public signing key: 64 hexadecimal digits. */
   readonly key: string;
@@ -19,7 +19,7 @@ export interface Met {
  * configured replica, and a federation's scopes only to its members. `only` limits the sync to these scopes. It is set for a
  * relay, which just stores and forwards its federations' scopes.
  */
-export type Sharing = (peer: Met) => {
+export type Sharing = (peer: SyncPeer) => {
   readonly scopes: readonly string[];
   readonly only: boolean;
   /** By scope: the keys of other hosts that wrote to it. */
@@ -36,16 +36,16 @@ export function sharing(given: MemoryOptions): Sharing {
     if (table === 'scope') settings.set(key, JSON.parse(value) as ScopeSettings);
   }
   return ({ address, agent }) => {
-    const at = ({ host: each }: { readonly host: string }): boolean => each === address;
-    const roles = [...settings.values()].flatMap(({ members }) => members?.filter(at) ?? []);
+    const isPeerHost = ({ host: each }: { readonly host: string }): boolean => each === address;
+    const roles = [...settings.values()].flatMap(({ members }) => members?.filter(isPeerHost) ?? []);
     const only = roles.some(({ role }) => role === 'relay');
-    const all = [...settings].map(([name, own]) => [name, settings.get(wholeOf(name)) ?? own] as const);
+    const all = [...settings].map(([name, own]) => [name, settings.get(baseScopeName(name)) ?? own] as const);
     const scopes = all.filter(([name, { members, replicas }]) => {
       const [kind] = name.split('/');
       if (kind === 'instance') return false;
-      if (kind === 'agent') return !only && ((agent === agentOf(options) && !isOfAnother(agent, name)) || replicas.some(at));
+      if (kind === 'agent') return !only && ((agent === operatingAgent(options) && !isOtherAgentsScope(agent, name)) || replicas.some(isPeerHost));
       if (kind !== 'control' && kind !== 'collective') return !only;
-      return members?.some(at) === true;
+      return members?.some(isPeerHost) === true;
     });
     const authors = scopes.map(([name, { replicas, authors: others = [] }]) => [
       name,
@@ -65,12 +65,12 @@ export function sharing(given: MemoryOptions): Sharing {
 export type Offered = ReturnType<Sharing> & { readonly isList?: boolean };
 
 /** Returns the scopes to sync, with federations' control scopes first. Both sides compute the same list. */
-export function agreedScopes(mine: Offered & Pick<Met, 'agent'>, theirs: Offered & Pick<Met, 'agent'>): readonly string[] {
+export function agreedScopes(mine: Offered & Pick<SyncPeer, 'agent'>, theirs: Offered & Pick<SyncPeer, 'agent'>): readonly string[] {
   const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
   // A private scope needs the consent of both sides. A side consents by offering it. If one agent operates both sides, a side
   // also consents to that agent's own scope, and to any scope if it gave an explicit list.
   const consents = ({ scopes, isList = false, agent }: typeof mine, scope: string): boolean =>
-    scopes.includes(scope) || (mine.agent === theirs.agent && (isList || !isOfAnother(agent, scope)));
+    scopes.includes(scope) || (mine.agent === theirs.agent && (isList || !isOtherAgentsScope(agent, scope)));
   const isShared = (scope: string): boolean =>
     scope.startsWith('agent/') ? consents(mine, scope) && consents(theirs, scope) : !scope.startsWith('instance/');
   const rank = (scope: string): number => (scope.startsWith('control/') ? 0 : 1);

@@ -1,7 +1,7 @@
 /** Computes a memory's statistics: counts of entries, scopes and conflicts, and the sync state. */
 import type { memory } from '../../core/contracts/index.ts';
 import { eachRecord } from '../../core/ports/index.ts';
-import { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics, type Trouble } from './core/index.ts';
+import { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics, type ReplicaProblem } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
 
 /** Counts and sync state. `engrams` is the number of memories. */
@@ -17,25 +17,25 @@ export interface MemoryStats {
   readonly health: SyncHealth;
   /** Sync totals since the memory was created. */
   readonly sync: SyncMetrics;
-  readonly troubles: readonly Trouble[];
+  readonly troubles: readonly ReplicaProblem[];
 }
 
 interface StatsSource {
   scopes(): Promise<readonly string[]>;
   conflicts(): Promise<readonly memory.Conflict[]>;
   peers(): Promise<readonly PeerState[]>;
-  troubles(): Promise<readonly Trouble[]>;
+  troubles(): Promise<readonly ReplicaProblem[]>;
 }
 
 export async function readStats(source: StatsSource, records: MemoryRecords, syncEveryMs: number): Promise<MemoryStats> {
   const counts = new Map<string, number>();
   const authors = new Set<string>();
   let [engrams, archived] = [0, 0];
-  for (const engram of records.engrams()) {
-    counts.set(engram.scope, (counts.get(engram.scope) ?? 0) + 1);
-    authors.add(engram.author);
+  for (const record of records.engrams()) {
+    counts.set(record.scope, (counts.get(record.scope) ?? 0) + 1);
+    authors.add(record.author);
     engrams += 1;
-    if (engram.archived) archived += 1;
+    if (record.archived) archived += 1;
   }
   const [names, conflicts, peers] = [await source.scopes(), await source.conflicts(), await source.peers()];
   const scopes = names.map((name) => ({

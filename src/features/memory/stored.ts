@@ -27,7 +27,7 @@ export function listMemories(home: string): readonly StoredMemory[] {
   const names = [...(unnamed === null ? [] : [unnamed]), ...hostNames(home)];
   const { hosts } = listHosts(home);
   return names.flatMap((name) =>
-    hostsOf(name, hosts).map(({ realm, label, store, pid }) => {
+    memoryHostsNamed(name, hosts).map(({ realm, label, store, pid }) => {
       const isEncrypted = existsSync(join(directory, `${name}.keys`));
       return { host: name === unnamed ? null : name, realm, ledger: label, store, pid, isEncrypted };
     }),
@@ -38,7 +38,7 @@ export function listMemories(home: string): readonly StoredMemory[] {
  * Returns the stored hosts that are memories with this name. Another realm can have a host of the same name that is not a memory,
  * such as a fleet's shard.
  */
-function hostsOf(name: string, hosts: readonly StoredHost[]): readonly StoredHost[] {
+function memoryHostsNamed(name: string, hosts: readonly StoredHost[]): readonly StoredHost[] {
   const named = hosts.filter(({ realm, id }) => id === hostId(realm, name));
   if (named.length === 1) return named;
   return named.filter(

@@ -7,7 +7,7 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { hex } from '../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
 import { MemoryRefused } from './errors.ts';
-import type { FrameTags, Line } from './stream-line.ts';
+import type { FrameTags, FramedStream } from './stream-line.ts';
 import type { TrustedPeer } from './stream-trust.ts';
 
 const CONTEXT = 'skein memory stream authentication 1';
@@ -41,7 +41,7 @@ export class StreamAuth {
    * does not support authentication.
    * @throws MemoryRefused if either side does not accept the other.
    */
-  async authenticate(line: Line, own: Greeting, peer: Greeting): Promise<((value: object) => Promise<unknown>) | null> {
+  async authenticate(channel: FramedStream, own: Greeting, peer: Greeting): Promise<((value: object) => Promise<unknown>) | null> {
     if (peer.ephemeral === undefined) {
       if (this.#trusted === undefined) return null;
       throw denied('the peer cannot prove its key: upgrade Skein there');
@@ -49,13 +49,13 @@ export class StreamAuth {
     // A trusted card must match the key and host, but not the agent, because the CLI operates a program's memory as the user who
     // runs it.
     if (this.#trusted?.some(({ key, host = peer.address }) => key === peer.key && host === peer.address) === false) {
-      line.sendLine({ untrusted: true });
+      channel.sendLine({ untrusted: true });
       throw denied(
         `the peer ${peer.address} matches no trusted card: run skein memory card there, and pass the output as --trust or trust`,
       );
     }
     const crypto = this.#crypto;
-    const theirs = bytesOf(peer.ephemeral);
+    const theirs = decodeHex(peer.ephemeral);
     const isUsable = theirs.length === 32 && hex(theirs) !== this.ephemeral;
     const secret = isUsable ? crypto.agree(this.#agreement.secretKey, theirs) : null;
     if (secret === null) throw denied('the peer sent an invalid session key');
@@ -64,16 +64,16 @@ export class StreamAuth {
     const [outgoing, incoming] = [transcript(own, peer), transcript(peer, own)];
     const keyFor = (bytes: Buffer): Uint8Array => crypto.derive(secret, crypto.hash(bytes), Buffer.from(CONTEXT), 32);
     const tags = frameTags(keyFor(outgoing), keyFor(incoming));
-    line.authenticate(tags);
-    line.sendLine({ signature: hex(crypto.sign(this.#keys.secretKey, outgoing)) });
-    const { signature, untrusted } = Object(await line.line(1)) as Record<string, unknown>;
+    channel.authenticate(tags);
+    channel.sendLine({ signature: hex(crypto.sign(this.#keys.secretKey, outgoing)) });
+    const { signature, untrusted } = Object(await channel.readLine(1)) as Record<string, unknown>;
     if (untrusted === true) throw denied('the peer does not trust this memory: give it the output of skein memory card');
-    if (!crypto.verify(bytesOf(peer.key), incoming, bytesOf(signature)))
+    if (!crypto.verify(decodeHex(peer.key), incoming, decodeHex(signature)))
       throw denied(`the peer did not prove that it holds the key ${peer.key}`);
     return async (value) => {
-      line.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) });
-      const { value: received = null, tag } = Object(await line.line(2)) as Record<string, unknown>;
-      const failure = tags.check(Buffer.from(JSON.stringify(received)), bytesOf(tag));
+      channel.sendLine({ value, tag: hex(tags.next(Buffer.from(JSON.stringify(value)))) });
+      const { value: received = null, tag } = Object(await channel.readLine(2)) as Record<string, unknown>;
+      const failure = tags.check(Buffer.from(JSON.stringify(received)), decodeHex(tag));
       if (failure !== null) throw failure;
       return received;
     };
@@ -86,19 +86,19 @@ export class StreamAuth {
  */
 function frameTags(sendKey: Uint8Array, receiveKey: Uint8Array): FrameTags {
   let [sent, received] = [0, 0];
-  const tagOf = (key: Uint8Array, position: number, bytes: Uint8Array): Buffer =>
+  const computeTag = (key: Uint8Array, position: number, bytes: Uint8Array): Buffer =>
     createHmac('sha256', key).update(`${position}\n`).update(bytes).digest().subarray(0, TAG_BYTES);
   return {
     bytes: TAG_BYTES,
-    next: (bytes) => tagOf(sendKey, sent++, bytes),
+    next: (bytes) => computeTag(sendKey, sent++, bytes),
     check: (bytes, tag) =>
-      tag.length === TAG_BYTES && timingSafeEqual(tag, tagOf(receiveKey, received++, bytes))
+      tag.length === TAG_BYTES && timingSafeEqual(tag, computeTag(receiveKey, received++, bytes))
         ? null
         : denied('data from the peer was changed in transit'),
   };
 }
 
-function bytesOf(text: unknown): Buffer {
+function decodeHex(text: unknown): Buffer {
   return Buffer.from(typeof text === 'string' ? text : '', 'hex');
 }
 

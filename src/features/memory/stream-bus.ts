@@ -18,7 +18,7 @@ export const CLOUD_EVENT = 0x7b;
  * Message types that get the local time on arrival. Like sync protocol messages, they are never stored or retried, so their age
  * does not matter.
  */
-const TIMELESS: ReadonlySet<string> = new Set([memory.SnapshotIntent.type, memory.SnapshotEvent.type, memory.HeadsState.type]);
+const RESTAMPED_TYPES: ReadonlySet<string> = new Set([memory.SnapshotIntent.type, memory.SnapshotEvent.type, memory.HeadsState.type]);
 
 export interface Route {
   /** This memory's address. */
@@ -64,7 +64,7 @@ export class StreamBus {
         return base.isAway === true;
       },
       send: (envelope) => {
-        const sink = this.#sinks.size === 0 ? undefined : this.#sinks.get(hostOf(envelope.audience));
+        const sink = this.#sinks.size === 0 ? undefined : this.#sinks.get(hostPrefix(envelope.audience));
         if (sink === undefined) return base.send(envelope);
         this.#hostOffset = Math.max(this.#hostOffset, envelope.time - performance.now());
         forward(envelope, sink);
@@ -110,7 +110,7 @@ export class StreamBus {
         const time = Math.max(Date.now(), Math.floor(this.#hostOffset + performance.now()));
         const read = bytes[0] === CLOUD_EVENT ? readEvent(bytes, { own, peer, isAlias }) : sessionEvent(bytes, peer, own, time);
         if (read === null || this.#sinks.get(peer) !== sink) return;
-        const envelope = TIMELESS.has(read.type) ? { ...read, time } : read;
+        const envelope = RESTAMPED_TYPES.has(read.type) ? { ...read, time } : read;
         this.#carried.add(envelope);
         this.#inbound!.send(envelope);
       },
@@ -154,12 +154,12 @@ function readEvent(bytes: Uint8Array, { own, peer, isAlias }: Route): Envelope |
   const read = readCloudEvent(bytes, Date.now());
   if (!read.ok) return null;
   const { source, audience } = read.value;
-  if (!isAlias) return hostOf(source) === peer && hostOf(audience) === own ? read.value : null;
-  if (hostOf(source) !== own) return null;
-  return { ...read.value, source: peer + source.slice(own.length), audience: own + audience.slice(hostOf(audience).length) };
+  if (!isAlias) return hostPrefix(source) === peer && hostPrefix(audience) === own ? read.value : null;
+  if (hostPrefix(source) !== own) return null;
+  return { ...read.value, source: peer + source.slice(own.length), audience: own + audience.slice(hostPrefix(audience).length) };
 }
 
 /** Returns the `host:<realm>/<id>` prefix of an address. */
-function hostOf(address: string): string {
+function hostPrefix(address: string): string {
   return address.split('/', 2).join('/');
 }

@@ -7,18 +7,18 @@ import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
 import { memorySync } from '../../core/contracts/index.ts';
-import { messageOf, TimeoutError } from '../../core/kernel/index.ts';
+import { errorMessage, TimeoutError } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
-import { privateDirectory } from '../../runtime/embedded/control/server.ts';
+import { ensurePrivateDirectory } from '../../runtime/embedded/control/server.ts';
 import { socketHome } from '../../runtime/embedded/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
-import { addressOf, idOf, passphraseOf } from './names.ts';
+import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
-import { Line } from './stream-line.ts';
+import { FramedStream } from './stream-line.ts';
 
-const VERB = 'memory-sync';
+const COMMAND = 'memory-sync';
 const CALL_MS = 86_400_000; // very long, because merging a large memory is slow and a crash closes the socket anyway
 const DETECT_MS = 30_000;
 
@@ -90,14 +90,14 @@ export function syncCommands(ready: Promise<Memory>, passphrase: string, region:
     return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
   };
   return {
-    [VERB]: async ({ method, args, proof }) => {
+    [COMMAND]: async ({ method, args, proof }) => {
       try {
-        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(proofOf(passphrase))))
+        if (passphrase !== '' && !timingSafeEqual(digest(String(proof)), digest(passphraseProof(passphrase))))
           throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
         return { ok: true, value: await call(method, Array.isArray(args) ? args : []) };
       } catch (error) {
         const reason = error instanceof MemoryRefused ? error.reason : null;
-        return { ok: true, error: { message: messageOf(error), reason, isTimeout: error instanceof TimeoutError } };
+        return { ok: true, error: { message: errorMessage(error), reason, isTimeout: error instanceof TimeoutError } };
       }
     },
   };
@@ -106,14 +106,14 @@ export function syncCommands(ready: Promise<Memory>, passphrase: string, region:
 async function serveFrames(opened: Memory, path: string, route: Route): Promise<void> {
   const socket = connect({ path, allowHalfOpen: true });
   await once(socket, 'connect');
-  const line = new Line({ readable: socket, writable: socket }, 0);
-  const endpoint = await connectPeer(opened, route, line).catch((error: unknown) => {
+  const channel = new FramedStream({ readable: socket, writable: socket }, 0);
+  const endpoint = await connectPeer(opened, route, channel).catch((error: unknown) => {
     socket.destroy();
     throw error;
   });
-  line.onMessage = (bytes) => endpoint.receive(bytes);
+  channel.onMessage = (bytes) => endpoint.receive(bytes);
   const cancel = buses.get(opened)!.onClose(() => socket.destroy());
-  void line.ended
+  void channel.ended
     .then(() => endpoint.close())
     .finally(() => {
       cancel();
@@ -123,42 +123,42 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
 
 /** Returns access to the memory in the program that has it open, or null if no program serves it. */
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
-  const store = storeOf(options);
-  const proof = proofOf(passphraseOf(options));
-  const first = await askHost(store, { verb: VERB, method: 'region', proof }, DETECT_MS);
+  const store = storePath(options);
+  const proof = passphraseProof(resolvePassphrase(options));
+  const first = await askHost(store, { verb: COMMAND, method: 'region', proof }, DETECT_MS);
   if (typeof first === 'string' || !first.ok) return null;
   const call = async (method: string, ...args: readonly unknown[]): Promise<unknown> =>
-    valueOf(await askHost(store, { verb: VERB, method, args, proof }, CALL_MS));
+    unwrapAnswer(await askHost(store, { verb: COMMAND, method, args, proof }, CALL_MS));
   const remote = Object.fromEntries(METHODS.map((method) => [method, (...args: unknown[]) => call(method, ...args)]));
   return {
-    region: valueOf(first) as string | null,
+    region: unwrapAnswer(first) as string | null,
     async connect(route, sink, onLost) {
       const socket = await acceptOne((path) => call('connect', path, route));
-      const line = new Line({ readable: socket, writable: socket }, 0);
+      const channel = new FramedStream({ readable: socket, writable: socket }, 0);
       let isClosing = false;
-      line.onMessage = (bytes) => sink.send(bytes);
-      void line.ended.then(() => isClosing || onLost(new Error('the program that had this memory open has closed it')));
+      channel.onMessage = (bytes) => sink.send(bytes);
+      void channel.ended.then(() => isClosing || onLost(new Error('the program that had this memory open has closed it')));
       return {
         memory: remote as unknown as SyncedMemory,
-        receive: (bytes) => line.send(bytes),
+        receive: (bytes) => channel.send(bytes),
         async close() {
           isClosing = true;
           socket.end();
-          await line.ended;
+          await channel.ended;
         },
       };
     },
   };
 }
 
-function storeOf(options: MemoryOptions): string {
-  return join(options.home, 'hosts', idOf(addressOf(options)), 'store.db');
+function storePath(options: MemoryOptions): string {
+  return join(options.home, 'hosts', hostIdFromAddress(memoryAddress(options)), 'store.db');
 }
 
 /** Listens on a private socket, passes its path to `invite`, and returns the first connection. */
 async function acceptOne(invite: (path: string) => Promise<unknown>): Promise<Socket> {
   const path = join(socketHome(), `${randomBytes(8).toString('hex')}.sock`);
-  privateDirectory(dirname(path));
+  ensurePrivateDirectory(dirname(path));
   const accepted = Promise.withResolvers<Socket>();
   const server = createServer((socket) => accepted.resolve(socket.on('error', () => {})));
   await once(server.listen(path), 'listening');
@@ -179,7 +179,7 @@ interface RemoteError {
   readonly isTimeout: boolean;
 }
 
-function valueOf(answer: Awaited<ReturnType<typeof askHost>>): unknown {
+function unwrapAnswer(answer: Awaited<ReturnType<typeof askHost>>): unknown {
   if (typeof answer === 'string') throw new MemoryRefused('unavailable', `the program that has this memory open ${answer}`);
   if (!answer.ok) throw new Error(answer.detail);
   const error = answer['error'] as RemoteError | undefined;
@@ -188,7 +188,7 @@ function valueOf(answer: Awaited<ReturnType<typeof askHost>>): unknown {
   throw error.isTimeout ? new TimeoutError(error.message) : new Error(error.message);
 }
 
-function proofOf(passphrase: string): string {
+function passphraseProof(passphrase: string): string {
   return digest(`skein memory sync\n${passphrase}`).toString('hex');
 }
 

@@ -8,7 +8,7 @@ import type { Readable, Writable } from 'node:stream';
 const LINE_BYTES_MAX = 16_777_216; // a line can list all scopes of a memory, with the keys of their authors
 const FIRST_LINE_BYTES_MAX = 65_536;
 const FRAME_BYTES_MAX = 1_048_576;
-const PRESSED_BYTES = 4_194_304; // buffered in the stream before senders slow down
+const BACKPRESSURE_BYTES = 4_194_304; // buffered in the stream before senders slow down
 const SIGNAL = 0xff;
 /**
  * The control signals. The index is the number on the wire. `settle` asks the peer to reply `settled` once all received data is
@@ -34,14 +34,14 @@ export interface FrameTags {
   check(frame: Uint8Array, tag: Uint8Array): Error | null;
 }
 
-export class Line {
+export class FramedStream {
   readonly #stream: ByteStream;
   readonly #lines: PromiseWithResolvers<unknown>[];
   readonly #ended: PromiseWithResolvers<Error> = Promise.withResolvers();
   #linesRead = 0;
   #readsFrames: boolean;
   #tags: FrameTags | null = null;
-  #rest: Uint8Array = new Uint8Array(0);
+  #buffer: Uint8Array = new Uint8Array(0);
   /** Bytes of frames, including their lengths. */
   sent = 0;
   received = 0;
@@ -65,7 +65,7 @@ export class Line {
     if (readable.readableEnded || readable.closed) closed();
     readable.on('data', (chunk: Uint8Array) => {
       this.chunks += 1;
-      this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk]);
+      this.#buffer = this.#buffer.length === 0 ? chunk : Buffer.concat([this.#buffer, chunk]);
       if (this.#readLines() && this.#readsFrames) this.#readFrames();
     });
   }
@@ -76,17 +76,17 @@ export class Line {
   }
 
   get pressed(): boolean {
-    return this.#stream.writable.writableLength > PRESSED_BYTES;
+    return this.#stream.writable.writableLength > BACKPRESSURE_BYTES;
   }
 
   /** Waits for `promise`, but rejects if the connection ends first. */
-  during<T>(promise: Promise<T>): Promise<T> {
+  whileOpen<T>(promise: Promise<T>): Promise<T> {
     return Promise.race([promise, this.ended.then((reason) => Promise.reject(reason))]);
   }
 
   /** Resolves with the peer's line of JSON at this index. */
-  line(index: number): Promise<unknown> {
-    return this.during(this.#lines[index]!.promise);
+  readLine(index: number): Promise<unknown> {
+    return this.whileOpen(this.#lines[index]!.promise);
   }
 
   /** Switches to authenticated mode, which has one more line of JSON and a tag on every frame. */
@@ -124,23 +124,23 @@ export class Line {
   /** Stops reading. Everything that waits for the peer rejects with `reason`. */
   abort(reason: Error): void {
     this.#ended.resolve(reason);
-    this.#rest = new Uint8Array(0);
+    this.#buffer = new Uint8Array(0);
     this.#stream.readable.destroy();
   }
 
   /** Parses the buffered lines, and returns whether all have been read. */
   #readLines(): boolean {
     for (; this.#linesRead < this.#lines.length; this.#linesRead++) {
-      const end = this.#rest.indexOf(10);
-      if (end === -1 && this.#rest.length <= (this.#linesRead === 0 ? FIRST_LINE_BYTES_MAX : LINE_BYTES_MAX)) return false;
+      const end = this.#buffer.indexOf(10);
+      if (end === -1 && this.#buffer.length <= (this.#linesRead === 0 ? FIRST_LINE_BYTES_MAX : LINE_BYTES_MAX)) return false;
       try {
-        this.#lines[this.#linesRead]!.resolve(JSON.parse(Buffer.from(this.#rest.subarray(0, Math.max(0, end))).toString()));
+        this.#lines[this.#linesRead]!.resolve(JSON.parse(Buffer.from(this.#buffer.subarray(0, Math.max(0, end))).toString()));
       } catch {
-        const start = Buffer.from(this.#rest.subarray(0, 200)).toString().trim();
+        const start = Buffer.from(this.#buffer.subarray(0, 200)).toString().trim();
         this.abort(new Error(`the peer is not a Skein memory; it sent: ${start}`));
         return false;
       }
-      this.#rest = this.#rest.subarray(end + 1);
+      this.#buffer = this.#buffer.subarray(end + 1);
     }
     return true;
   }
@@ -148,15 +148,15 @@ export class Line {
   #readFrames(): void {
     const tagBytes = this.#tags?.bytes ?? 0;
     for (;;) {
-      const [length, at] = readLength(this.#rest);
+      const [length, at] = readLength(this.#buffer);
       if (length > FRAME_BYTES_MAX + tagBytes)
         return this.abort(new Error(`the peer sent a frame of more than ${FRAME_BYTES_MAX} bytes`));
-      if (at === 0 || this.#rest.length < at + length) return;
+      if (at === 0 || this.#buffer.length < at + length) return;
       this.received += at + length;
-      const bytes = this.#rest.subarray(at, at + Math.max(0, length - tagBytes));
-      const failure = this.#tags?.check(bytes, this.#rest.subarray(at + bytes.length, at + length)) ?? null;
+      const bytes = this.#buffer.subarray(at, at + Math.max(0, length - tagBytes));
+      const failure = this.#tags?.check(bytes, this.#buffer.subarray(at + bytes.length, at + length)) ?? null;
       if (failure !== null) return this.abort(failure);
-      this.#rest = this.#rest.subarray(at + length);
+      this.#buffer = this.#buffer.subarray(at + length);
       if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat', Buffer.from(bytes.subarray(2)).toString());
       else if (bytes.length > 0) this.onMessage(bytes);
     }

@@ -16,14 +16,14 @@ import type { Memory } from './client.ts';
 import type { PeerState } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryIdentity, shareSecret } from './keys.ts';
-import { agentOf } from './names.ts';
+import { operatingAgent } from './names.ts';
 import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
-import { agreedScopes, type Met, type Offered, type Sharing } from './sharing.ts';
+import { agreedScopes, type SyncPeer, type Offered, type Sharing } from './sharing.ts';
 import type { StreamAuth } from './stream-auth.ts';
 import type { Route } from './stream-bus.ts';
 import { connectPeer, type Endpoint, findServed, type SyncedMemory } from './stream-endpoint.ts';
-import { type ByteStream, Line } from './stream-line.ts';
+import { type ByteStream, FramedStream } from './stream-line.ts';
 import { type SyncProgress, Transfer } from './stream-transfer.ts';
 
 export type { ByteStream, SyncProgress };
@@ -44,7 +44,7 @@ const aStream = is.rule('{ readable, writable } with Node streams', (value) => {
   return typeof readable?.on === 'function' && typeof writable?.write === 'function';
 });
 
-interface Greeting extends Met, TraceContext {
+interface Greeting extends SyncPeer, TraceContext {
   readonly protocol: string;
   readonly secret: string;
   /** A fingerprint that distinguishes a state directory from its copies. */
@@ -113,7 +113,7 @@ export async function syncOverStream(
   role: 'asks' | 'serves',
   hooks: SyncHooks | ((opened: Memory) => Promise<boolean>) = {},
 ): Promise<StreamSync> {
-  const plan = checkedMemoryOptions(options, 'syncOverStream');
+  const checked = checkedMemoryOptions(options, 'syncOverStream');
   checkArgument('syncOverStream', 'stream', stream, aStream);
   checkArgument('syncOverStream', 'scopes', scopes, typeof scopes === 'function' ? is.function : is.listOf(is.string));
   checkArgument('syncOverStream', 'role', role, is.oneOf('asks', 'serves'));
@@ -122,7 +122,7 @@ export async function syncOverStream(
     checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: aTrust });
   }
   const { onProgress, onSynced, trust }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
-  const line = new Line(stream, 2);
+  const channel = new FramedStream(stream, 2);
   const [{ StreamAuth }, { SyncTrace }, { trustedPeers }] = await Promise.all([
     import('./stream-auth.ts'),
     import('./stream-trace.ts'),
@@ -133,40 +133,40 @@ export async function syncOverStream(
   let opened: Memory | null = null;
   let endpoint: Endpoint | null = null;
   try {
-    const identity = await memoryIdentity(plan);
-    const served = typeof hooks === 'function' ? null : await findServed(plan);
-    const trusted = await trustedPeers(stream, plan, trust);
+    const identity = await memoryIdentity(checked);
+    const served = typeof hooks === 'function' ? null : await findServed(checked);
+    const trusted = await trustedPeers(stream, checked, trust);
     const auth = new StreamAuth((await openCrypto()).crypto, identity.keys, trusted);
     const secret = hex(identity.secret);
     const own: Greeting = {
       protocol: PROTOCOL,
       address: identity.address,
       key: hex(identity.keys.publicKey),
-      agent: agentOf(plan),
-      region: served === null ? (plan.config?.region ?? null) : served.region,
+      agent: operatingAgent(checked),
+      region: served === null ? (checked.config?.region ?? null) : served.region,
       secret: trusted === undefined ? secret : WITHHELD,
-      location: locationOf(plan.home),
+      location: directoryFingerprint(checked.home),
       ephemeral: auth.ephemeral,
       ...trace.context,
     };
-    const { other, authenticated, route, mine, theirs } = await handshake(line, auth, own, secret, scopes);
+    const { other, authenticated, route, mine, theirs } = await handshake(channel, auth, own, secret, scopes);
     const peer = { peer: other.address, agent: other.agent, key: other.key, authenticated };
     trace.join(other);
     trace.set(peer);
-    transfer = new Transfer(line, other.address, guarded('onProgress of syncOverStream', onProgress));
-    if (other.secret < secret) shareSecret(plan.home, other.secret); // both replicas end up with the smaller secret
+    transfer = new Transfer(channel, other.address, guarded('onProgress of syncOverStream', onProgress));
+    if (other.secret < secret) shareSecret(checked.home, other.secret); // both replicas end up with the smaller secret
     if (served === null) {
       const bus = { ...inProcessBus({ now: () => Date.now(), onUndelivered: () => {} }), verify: () => null };
-      const { nats: _, ...offline } = plan;
-      opened = await openMemory({ ...offline, ...(plan.nats === undefined ? {} : { peers: 'none' }), brief: true, bus });
+      const { nats: _, ...offline } = checked;
+      opened = await openMemory({ ...offline, ...(checked.nats === undefined ? {} : { peers: 'none' }), brief: true, bus });
       endpoint = await connectPeer(opened, route, transfer);
-    } else endpoint = await served.connect(route, transfer, (reason) => line.abort(reason));
+    } else endpoint = await served.connect(route, transfer, (reason) => channel.abort(reason));
     const { memory } = endpoint;
     const before = await memory.peers();
     const agreed = agreedScopes({ ...mine, agent: own.agent }, { ...theirs, agent: other.agent });
     const refused = await admit(memory, other, agreed, theirs);
-    const both = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
-    await transfer.start(endpoint, both.length);
+    const accepted = agreed.filter((each) => !refused.some(({ scope }) => scope === each));
+    await transfer.start(endpoint, accepted.length);
     let results: readonly memorySync.Synced[] = [];
     // Each side counts the operations that were new to it. The sender's count would include those that the receiver already had.
     const received = async (): Promise<readonly number[]> => {
@@ -175,25 +175,25 @@ export async function syncOverStream(
     };
     if (role === 'serves') await transfer.serve(async () => (await received()).join(' '));
     else {
-      results = await transfer.sync(both);
-      if (await (typeof hooks === 'function' ? hooks(opened!) : onSynced?.(memory))) results = await transfer.sync(both);
-      const [out, here] = [(await transfer.finish()).split(' ').map(Number), await received()];
+      results = await transfer.sync(accepted);
+      if (await (typeof hooks === 'function' ? hooks(opened!) : onSynced?.(memory))) results = await transfer.sync(accepted);
+      const [sentCounts, receivedCounts] = [(await transfer.finish()).split(' ').map(Number), await received()];
       results = results.map((each) => {
         const i = agreed.indexOf(each.scope);
-        return { ...each, received: here[i]!, sent: Number.isSafeInteger(out[i]) ? out[i]! : 0 };
+        return { ...each, received: receivedCounts[i]!, sent: Number.isSafeInteger(sentCounts[i]) ? sentCounts[i]! : 0 };
       });
     }
-    results = [...(await completed(memory, results)), ...refused];
+    results = [...(await withDiagnostics(memory, results)), ...refused];
     const failed = results.filter(({ detail }) => detail !== '').length;
     trace.set({ scopes: agreed.length });
     if (failed > 0) trace.fail(new Error(`${failed} of ${agreed.length} scopes were refused or still differ`));
-    return { ...peer, results, sentBytes: line.sent, receivedBytes: line.received };
+    return { ...peer, results, sentBytes: channel.sent, receivedBytes: channel.received };
   } catch (error) {
     trace.fail(error);
-    if (transfer === null) line.startFrames(); // discards whatever a rejected peer still sends
+    if (transfer === null) channel.startFrames(); // discards whatever a rejected peer still sends
     throw error;
   } finally {
-    trace.set({ sent_bytes: line.sent, received_bytes: line.received });
+    trace.set({ sent_bytes: channel.sent, received_bytes: channel.received });
     trace.end();
     transfer?.stop();
     try {
@@ -206,27 +206,27 @@ export async function syncOverStream(
 }
 
 async function handshake(
-  line: Line,
+  channel: FramedStream,
   auth: StreamAuth,
   own: Greeting,
   secret: string,
   scopes: readonly string[] | Sharing,
 ): Promise<Handshake> {
-  const late = setTimeout(
-    () => line.abort(new TimeoutError(`the peer did not respond within ${HANDSHAKE_MS / 1000} s`)),
+  const timer = setTimeout(
+    () => channel.abort(new TimeoutError(`the peer did not respond within ${HANDSHAKE_MS / 1000} s`)),
     HANDSHAKE_MS,
   );
   try {
-    line.sendLine(own);
-    const greeting = checkedGreeting(await line.line(0));
+    channel.sendLine(own);
+    const greeting = checkedGreeting(await channel.readLine(0));
     const isAlias = greeting.address === own.address;
     if (isAlias && greeting.location === own.location && greeting.key === own.key)
       throw new Error('the peer is this same memory');
-    const exchange = await auth.authenticate(line, own, greeting);
-    const other = isAlias ? { ...greeting, address: aliasOf(greeting) } : greeting;
+    const exchange = await auth.authenticate(channel, own, greeting);
+    const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
     const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
-    if (exchange === null) line.sendLine(mine);
-    const theirs = (await (exchange?.({ ...mine, secret }) ?? line.line(1))) as (Offered & Pick<Greeting, 'secret'>) | null;
+    if (exchange === null) channel.sendLine(mine);
+    const theirs = (await (exchange?.({ ...mine, secret }) ?? channel.readLine(1))) as (Offered & Pick<Greeting, 'secret'>) | null;
     if (!Array.isArray(theirs?.scopes) || !theirs.scopes.every((each) => typeof each === 'string'))
       throw new Error('the peer sent an invalid list of scopes');
     return {
@@ -237,7 +237,7 @@ async function handshake(
       theirs,
     };
   } finally {
-    clearTimeout(late);
+    clearTimeout(timer);
   }
 }
 
@@ -265,11 +265,11 @@ function matches(value: unknown, pattern: RegExp): boolean {
  * Returns an alias for a peer that has this memory's own address. It depends on the key and not on the location, so it stays the
  * same when the peer is moved or restarted.
  */
-function aliasOf({ address, key }: Greeting): string {
+function peerAlias({ address, key }: Greeting): string {
   return address.slice(0, -12) + createHash('sha256').update(`${address} ${key}`).digest('hex').slice(0, 12);
 }
 
-function locationOf(home: string): string {
+function directoryFingerprint(home: string): string {
   const { dev, ino } = statSync(home);
   let boot = '';
   try {
@@ -287,7 +287,7 @@ function locationOf(home: string): string {
  */
 async function admit(
   memory: SyncedMemory,
-  other: Met,
+  other: SyncPeer,
   scopes: readonly string[],
   theirs: Offered,
 ): Promise<readonly memorySync.Synced[]> {
@@ -322,16 +322,16 @@ function receivedIn(states: readonly PeerState[], peer: string, scope: string): 
 }
 
 /** Completes the results with the number of open conflicts and the cause of any failure. */
-async function completed(memory: SyncedMemory, results: readonly memorySync.Synced[]): Promise<readonly memorySync.Synced[]> {
+async function withDiagnostics(memory: SyncedMemory, results: readonly memorySync.Synced[]): Promise<readonly memorySync.Synced[]> {
   if (results.length === 0) return results;
-  const [troubles, open] = [await memory.troubles(), await memory.conflicts()];
+  const [problems, open] = [await memory.troubles(), await memory.conflicts()];
   return results.map((result) => {
     const { peer, scope, received, sent } = result;
     const counted = { ...result, conflicts: open.filter((each) => each.scope === scope).length };
-    const fork = troubles.find((each) => each.scope === scope && each.kind === 'forked');
+    const fork = problems.find((each) => each.scope === scope && each.kind === 'forked');
     if (fork !== undefined) return { ...counted, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
     if (result.detail === '') return { ...counted, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };
-    const trouble = troubles.find((each) => each.scope === scope && each.who === peer);
-    return trouble === undefined ? counted : { ...counted, detail: `it ${trouble.what}` };
+    const problem = problems.find((each) => each.scope === scope && each.who === peer);
+    return problem === undefined ? counted : { ...counted, detail: `it ${problem.what}` };
   });
 }

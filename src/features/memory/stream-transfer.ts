@@ -5,17 +5,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import type { memorySync } from '../../core/contracts/index.ts';
-import { messageOf, TimeoutError } from '../../core/kernel/index.ts';
+import { errorMessage, TimeoutError } from '../../core/kernel/index.ts';
 import { MemoryRefused } from './errors.ts';
 import { CLOUD_EVENT, type FrameSink } from './stream-bus.ts';
 import type { Endpoint } from './stream-endpoint.ts';
-import type { Line, Signal } from './stream-line.ts';
+import type { FramedStream, Signal } from './stream-line.ts';
 
 const HEARTBEAT_MS = 5000;
 const SILENT_HEARTBEATS_MAX = 60; // loading a large memory blocks the peer's event loop
 const IDLE_TRIES_MAX = 4;
 const PASSES_MAX = 3; // bounded, because a program that keeps writing would make every pass find new data
-const AGAIN_MS = 50;
+const QUIESCE_POLL_MS = 50;
 const PROGRESS_MS = 100;
 
 /** The progress of a sync. */
@@ -37,7 +37,7 @@ export interface SyncProgress {
 }
 
 export class Transfer implements FrameSink {
-  readonly #line: Line;
+  readonly #channel: FramedStream;
   readonly #peer: string;
   readonly #onProgress: (progress: SyncProgress) => void;
   readonly #ready: PromiseWithResolvers<void> = Promise.withResolvers();
@@ -55,42 +55,42 @@ export class Transfer implements FrameSink {
   #state: Pick<SyncProgress, 'phase' | 'scope' | 'scopesDone' | 'scopes'>;
   #reportedAt = -Infinity;
 
-  constructor(line: Line, peer: string, onProgress: (progress: SyncProgress) => void) {
-    this.#line = line;
+  constructor(channel: FramedStream, peer: string, onProgress: (progress: SyncProgress) => void) {
+    this.#channel = channel;
     this.#peer = peer;
     this.#onProgress = onProgress;
     this.#state = { phase: 'transferring', scope: null, scopesDone: 0, scopes: 0 };
-    line.onSignal = (signal, text) => this.#hear(signal, text);
-    line.onMessage = (bytes) => {
-      this.#note(bytes, 0);
+    channel.onSignal = (signal, text) => this.#onSignal(signal, text);
+    channel.onMessage = (bytes) => {
+      this.#trackProgress(bytes, 0);
       this.#endpoint?.receive(bytes);
     };
-    let [chunks, silent] = [line.chunks, 0];
+    let [chunks, silent] = [channel.chunks, 0];
     this.#heartbeat = setInterval(() => {
-      line.signal('heartbeat');
-      silent = line.chunks === chunks ? silent + 1 : 0;
-      ({ chunks } = line);
+      channel.signal('heartbeat');
+      silent = channel.chunks === chunks ? silent + 1 : 0;
+      ({ chunks } = channel);
       if (silent >= SILENT_HEARTBEATS_MAX)
-        line.abort(new TimeoutError(`the peer sent nothing for ${(silent * HEARTBEAT_MS) / 1000} s`));
+        channel.abort(new TimeoutError(`the peer sent nothing for ${(silent * HEARTBEAT_MS) / 1000} s`));
     }, HEARTBEAT_MS);
-    line.startFrames();
+    channel.startFrames();
   }
 
   get pressed(): boolean {
-    return this.#line.pressed;
+    return this.#channel.pressed;
   }
 
   send(bytes: Uint8Array): void {
     if (this.#held !== null) return void this.#held.push(bytes);
-    this.#line.send(bytes);
-    this.#note(bytes, 1);
+    this.#channel.send(bytes);
+    this.#trackProgress(bytes, 1);
   }
 
   /** Resolves when the peer is ready too. */
   async start(endpoint: Endpoint, scopes: number): Promise<void> {
     this.#endpoint = endpoint;
-    this.#line.signal('ready');
-    await this.#line.during(this.#ready.promise);
+    this.#channel.signal('ready');
+    await this.#channel.whileOpen(this.#ready.promise);
     this.#report({ scopes });
   }
 
@@ -120,9 +120,9 @@ export class Transfer implements FrameSink {
 
   /** Ends the asking side, after both sides have delivered their pending messages. Returns what the peer's `serve` reported. */
   async finish(): Promise<string> {
-    await this.#line.during(this.#endpoint!.memory.delivered(this.#peer));
-    this.#line.signal('done');
-    const summary = await this.#line.during(this.#done.promise);
+    await this.#channel.whileOpen(this.#endpoint!.memory.delivered(this.#peer));
+    this.#channel.signal('done');
+    const summary = await this.#channel.whileOpen(this.#done.promise);
     this.#report({ phase: 'done' });
     return summary;
   }
@@ -130,12 +130,12 @@ export class Transfer implements FrameSink {
   /** Serves the asking side until it has finished or disconnected. */
   async serve(summary: () => Promise<string>): Promise<void> {
     const { memory } = this.#endpoint!;
-    const isComplete = await Promise.race([this.#done.promise.then(() => true), this.#line.ended.then(() => false)]);
+    const isComplete = await Promise.race([this.#done.promise.then(() => true), this.#channel.ended.then(() => false)]);
     if (isComplete) {
-      await Promise.race([memory.delivered(this.#peer), this.#line.ended]);
-      this.#line.signal('done', await summary());
+      await Promise.race([memory.delivered(this.#peer), this.#channel.ended]);
+      this.#channel.signal('done', await summary());
     }
-    const reason = await this.#line.ended;
+    const reason = await this.#channel.ended;
     await memory.settled();
     if (isComplete) this.#report({ phase: 'done', scopesDone: this.#state.scopes });
     else if (reason instanceof TimeoutError || reason instanceof MemoryRefused) throw reason;
@@ -165,12 +165,12 @@ export class Transfer implements FrameSink {
 
   async #try(scope: string): Promise<memorySync.Synced | null> {
     try {
-      return await this.#line.during(this.#endpoint!.memory.sync(scope, this.#peer));
+      return await this.#channel.whileOpen(this.#endpoint!.memory.sync(scope, this.#peer));
     } catch (error) {
       if (error instanceof MemoryRefused && error.reason === 'not-found') return null;
       if (!(error instanceof TimeoutError)) throw error;
-      const nothing = { received: 0, sent: 0, conflicts: 0, took: 0 };
-      return { peer: this.#peer, scope, outcome: 'unequal', detail: 'the peer stopped answering', ...nothing };
+      const zeroCounts = { received: 0, sent: 0, conflicts: 0, took: 0 };
+      return { peer: this.#peer, scope, outcome: 'unequal', detail: 'the peer stopped answering', ...zeroCounts };
     }
   }
 
@@ -179,7 +179,7 @@ export class Transfer implements FrameSink {
     for (let before = -1; before !== this.#seen.size;) {
       before = this.#seen.size;
       // oxlint-disable-next-line no-await-in-loop -- polling
-      await sleep(AGAIN_MS);
+      await sleep(QUIESCE_POLL_MS);
       const slow = setInterval(() => this.#report({ phase: 'applying' }), 5 * PROGRESS_MS);
       // oxlint-disable-next-line no-await-in-loop
       await this.#settleBoth().finally(() => clearInterval(slow));
@@ -188,11 +188,11 @@ export class Transfer implements FrameSink {
 
   async #settleBoth(): Promise<void> {
     const settled = new Promise<void>((resolve) => (this.#onSettled = resolve));
-    this.#line.signal('settle');
-    await this.#line.during(Promise.all([settled, this.#endpoint!.memory.settled({ cut: true })]));
+    this.#channel.signal('settle');
+    await this.#channel.whileOpen(Promise.all([settled, this.#endpoint!.memory.settled({ cut: true })]));
   }
 
-  #hear(signal: Signal, text: string): void {
+  #onSignal(signal: Signal, text: string): void {
     if (signal === 'done') this.#done.resolve(text);
     else if (signal === 'settled') this.#onSettled();
     else if (signal === 'ready') {
@@ -202,14 +202,14 @@ export class Transfer implements FrameSink {
       this.#ready.resolve();
     } else if (signal === 'settle') {
       this.#endpoint?.memory.settled({ cut: true }).then(
-        () => this.#line.signal('settled'),
-        (error: unknown) => this.#line.abort(new Error(messageOf(error), { cause: error })),
+        () => this.#channel.signal('settled'),
+        (error: unknown) => this.#channel.abort(new Error(errorMessage(error), { cause: error })),
       );
     }
   }
 
-  #note(bytes: Uint8Array, direction: number): void {
-    const content = bytes[0] === CLOUD_EVENT ? contentOf(bytes) : bytes;
+  #trackProgress(bytes: Uint8Array, direction: number): void {
+    const content = bytes[0] === CLOUD_EVENT ? eventPayload(bytes) : bytes;
     if (content !== null) this.#seen.add(crc32(content, direction));
     if (this.#state.phase !== 'done' && performance.now() - this.#reportedAt >= PROGRESS_MS)
       this.#report({ phase: 'transferring' });
@@ -218,7 +218,7 @@ export class Transfer implements FrameSink {
   #report(change: Partial<SyncProgress>): void {
     this.#state = { ...this.#state, ...change };
     this.#reportedAt = performance.now();
-    this.#onProgress({ peer: this.#peer, ...this.#state, sentBytes: this.#line.sent, receivedBytes: this.#line.received });
+    this.#onProgress({ peer: this.#peer, ...this.#state, sentBytes: this.#channel.sent, receivedBytes: this.#channel.received });
   }
 }
 
@@ -226,7 +226,7 @@ export class Transfer implements FrameSink {
  * Returns the payload of a memory event, without the id and time that differ in every repetition. Returns null for other events,
  * such as acknowledgements.
  */
-function contentOf(event: Uint8Array): string | null {
+function eventPayload(event: Uint8Array): string | null {
   try {
     const { type, data = null } = JSON.parse(Buffer.from(event).toString()) as { type?: unknown; data?: unknown };
     return typeof type === 'string' && type.includes('memory.') ? JSON.stringify(data) : null;

@@ -6,7 +6,7 @@ import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { proposalsDirectory } from './location.ts';
 
-export interface Unlearned {
+export interface PendingLearnRequest {
   /** A human-readable location, such as a file path. */
   readonly place: string;
   readonly text: string;
@@ -20,24 +20,24 @@ export function pendingFiles(directory: string): Promise<string[]> {
   return readdir(directory).catch((error: unknown) => unlessMissing(error) ?? []);
 }
 
-export async function readUnlearned(directory: string): Promise<Unlearned[]> {
-  const found: Unlearned[] = [];
+export async function readPendingLearns(directory: string): Promise<PendingLearnRequest[]> {
+  const found: PendingLearnRequest[] = [];
   for (const name of await pendingFiles(directory)) {
     const place = join(directory, name);
     const json = await readFile(place, 'utf8').catch(unlessMissing);
-    if (json !== null) found.push({ place, text: textIn(json) });
+    if (json !== null) found.push({ place, text: requestText(json) });
   }
   return found;
 }
 
 /** Deletes coding agents' proposals that contain erased text, which would otherwise be learned again when their change lands. */
-export async function removeProposals(home: string, repeats: (text: string) => boolean): Promise<void> {
+export async function removeProposals(home: string, matches: (text: string) => boolean): Promise<void> {
   for (const run of (await pendingFiles(proposalsDirectory(home))).filter((name) => /^\d+$/.test(name)))
-    for (const { place, text } of await readUnlearned(join(proposalsDirectory(home), run)))
-      if (repeats(text)) await rm(place, { force: true });
+    for (const { place, text } of await readPendingLearns(join(proposalsDirectory(home), run)))
+      if (matches(text)) await rm(place, { force: true });
 }
 
-function textIn(json: string): string {
+function requestText(json: string): string {
   try {
     return (JSON.parse(json) as { readonly text?: string }).text ?? '';
   } catch {

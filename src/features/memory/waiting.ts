@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../core/ports/index.ts';
-import { EmptyStoreError, lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { EmptyStoreError, readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import type { MemoryOptions } from './options.ts';
-import { findHolder, storeOf } from './remote.ts';
+import { findHolder, memoryStorePath } from './remote.ts';
 
 const HOLDER_MS = 10_000; // how long to wait for one long-running holder, which may be about to close
 const TOTAL_MS = 120_000; // the overall limit, which allows for a long command such as a sync, or a queue of commands
@@ -54,9 +54,9 @@ export class Wait {
 
 /** Returns the id of the live process that has the store open, or null. */
 export function holderPid(options: MemoryOptions): number | null {
-  const store = storeOf(options);
+  const store = memoryStorePath(options);
   try {
-    const opened = existsSync(store) ? lookAtStore(store)?.opened : null;
+    const opened = existsSync(store) ? readStoreStatus(store)?.opened : null;
     return opened?.alive === true ? opened.pid : null;
   } catch (error) {
     if (error instanceof StoreError) return null; // opening the store reports the cause

@@ -14,7 +14,7 @@ import { writeAtomic, writeAtomicSync } from '../../runtime/embedded/atomic-file
 import { commitOnce } from '../../platform/new-store.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import type { Kept } from './broadcasts.ts';
+import type { RetainedBroadcast } from './broadcasts.ts';
 import { storeDirectory, storePath } from '../../platform/mesh-store-path.ts';
 
 const BYTES_MAX = 1024 * 1024 * 1024; // a million agents with their conflicts need a tenth of this
@@ -28,7 +28,7 @@ export interface AgentSnapshot {
   readonly contexts: string;
   readonly done: string;
   /** The last broadcasts, for replay to agents that missed them. `leftOut` is the number of older ones. */
-  readonly said?: readonly Kept[];
+  readonly said?: readonly RetainedBroadcast[];
   readonly leftOut?: number;
 }
 
@@ -40,7 +40,7 @@ interface Body {
   readonly snapshot: AgentSnapshot;
 }
 
-export interface BackedUp {
+export interface BackupSummary {
   readonly file: string;
   readonly bytes: number;
   readonly records: number;
@@ -52,12 +52,12 @@ function snapshotPath(home: string, started: number): string {
   return join(storeDirectory(home, started), 'agents.json');
 }
 
-export function keepSnapshot(home: string, started: number, snapshot: AgentSnapshot): void {
-  whole(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`);
+export function saveSnapshotSync(home: string, started: number, snapshot: AgentSnapshot): void {
+  writeFileAtomically(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`);
 }
 
-/** The asynchronous form of `keepSnapshot`, which does not block the event loop of a running mesh. */
-export async function keepSnapshotNow(home: string, started: number, snapshot: AgentSnapshot): Promise<void> {
+/** The asynchronous form of `saveSnapshotSync`, which does not block the event loop of a running mesh. */
+export async function saveSnapshot(home: string, started: number, snapshot: AgentSnapshot): Promise<void> {
   await writeAtomic(snapshotPath(home, started), `${JSON.stringify(snapshot)}\n`, { flush: true, mode: 0o600 });
 }
 
@@ -72,12 +72,12 @@ export function writeBackup(
   started: number,
   snapshot: AgentSnapshot,
   measured: readonly StoredWrite[],
-): BackedUp {
+): BackupSummary {
   const records = [...readStore(storePath(home, started)).records, ...measured];
   const body = gzipSync(JSON.stringify({ at: Date.now(), started, records, snapshot } satisfies Body));
   const sha256 = createHash('sha256').update(body).digest('hex');
   const head = `${JSON.stringify({ schema: 'skein.mesh-backup.v1', sha256, bytes: body.length })}\n`;
-  whole(file, Buffer.concat([Buffer.from(head), body]));
+  writeFileAtomically(file, Buffer.concat([Buffer.from(head), body]));
   return { file, bytes: head.length + body.length, records: records.length, agents: snapshot.agents, sha256 };
 }
 
@@ -85,7 +85,7 @@ export function writeBackup(
  * Restores a backup into a state directory in which no mesh is running. An existing store for the same mesh size is kept with the
  * suffix `.before`.
  */
-export async function restoreBackup(file: string, home: string): Promise<Outcome<BackedUp & { readonly started: number }>> {
+export async function restoreBackup(file: string, home: string): Promise<Outcome<BackupSummary & { readonly started: number }>> {
   const read = readBackup(file);
   if (!read.ok) return read;
   const { at, started, records, snapshot, sha256, bytes } = read.value;
@@ -96,34 +96,34 @@ export async function restoreBackup(file: string, home: string): Promise<Outcome
   const backedUp = { room: 'mesh', table: 'backup', key: 'last', version: 1, value: String(at) };
   // Skip the records of the `host` actor, because its work in progress belongs to the incarnation that was backed up.
   await commitOnce(host, [...records.filter(({ room }) => room !== 'host'), backedUp], { restored: sha256 });
-  keepSnapshot(home, started, snapshot);
+  saveSnapshotSync(home, started, snapshot);
   return { ok: true, value: { file, bytes, records: records.length, agents: snapshot.agents, sha256, started } };
 }
 
 function readBackup(file: string): Outcome<Body & { readonly sha256: string; readonly bytes: number }> {
-  const wrong = (why: string) => refuse('missing', `cannot restore ${file}: ${why}`, [], 'skein mesh backup FILE');
+  const invalid = (why: string) => refuse('missing', `cannot restore ${file}: ${why}`, [], 'skein mesh backup FILE');
   let bytes: Buffer;
   try {
     bytes = readFileSync(file);
   } catch (error) {
-    return wrong((error as Error).message);
+    return invalid((error as Error).message);
   }
   const end = bytes.subarray(0, 1_024).indexOf(10);
   let head: { readonly schema?: unknown; readonly sha256?: unknown };
   try {
     head = JSON.parse(bytes.toString('utf8', 0, Math.max(0, end))) as typeof head;
   } catch {
-    return wrong('it is not a mesh backup');
+    return invalid('it is not a mesh backup');
   }
   const body = bytes.subarray(end + 1);
   const sha256 = createHash('sha256').update(body).digest('hex');
-  if (head.schema !== 'skein.mesh-backup.v1') return wrong('its format or version is not supported');
-  if (head.sha256 !== sha256) return wrong('it is corrupted (checksum mismatch)');
+  if (head.schema !== 'skein.mesh-backup.v1') return invalid('its format or version is not supported');
+  if (head.sha256 !== sha256) return invalid('it is corrupted (checksum mismatch)');
   const read = JSON.parse(gunzipSync(body, { maxOutputLength: BYTES_MAX }).toString('utf8')) as Body;
   return { ok: true, value: { ...read, sha256, bytes: bytes.length } };
 }
 
-function whole(path: string, content: string | Uint8Array): void {
+function writeFileAtomically(path: string, content: string | Uint8Array): void {
   mkdirSync(dirname(path), { recursive: true });
   writeAtomicSync(path, content, { flush: true, mode: 0o600 });
 }

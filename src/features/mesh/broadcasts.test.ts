@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import { Broadcasts, KEPT_MAX } from './broadcasts.ts';
+import { BroadcastHistory, KEPT_MAX } from './broadcasts.ts';
 
 test('whoever missed some hears those, and who begins anew all that are kept and how many are not', () => {
-  const [one, two] = [new Broadcasts().and('one'), new Broadcasts().and('one').and('two')];
+  const [one, two] = [new BroadcastHistory().and('one'), new BroadcastHistory().and('one').and('two')];
   expect(two.missedBy(0)).toEqual({ texts: ['one', 'two'], context: 0, left_out: 0 });
   expect(two.missedBy(one.context)).toEqual({ texts: ['two'], context: one.context, left_out: 0 });
   expect(two.missedBy(two.context)).toBeNull();
@@ -16,7 +16,7 @@ test('whoever missed some hears those, and who begins anew all that are kept and
 
 test('what is kept fits into one message', () => {
   const long = 'x'.repeat(100_000);
-  const said = [long, long, long].reduce((all, text) => all.and(text), new Broadcasts());
+  const said = [long, long, long].reduce((all, text) => all.and(text), new BroadcastHistory());
   expect(said).toMatchObject({ leftOut: 1, kept: [{ text: long }, { text: long }] });
   expect(said.and('y'.repeat(260_000))).toMatchObject({ leftOut: 3 });
 });

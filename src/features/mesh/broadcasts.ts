@@ -3,44 +3,44 @@
  * agent that missed some, or has restarted, gets them replayed in one message. An agent's "context" is a hash chain over the
  * broadcasts that it has received, and is 0 after a restart.
  */
-import { nextContext, type ToldAgain } from './io/index.ts';
+import { nextContext, type ReplayPayload } from './io/index.ts';
 
 /** The most broadcasts kept. A restarted agent's module is called once for each. */
 export const KEPT_MAX = 64;
 /** The limit on their total size as JSON, so that a replay fits into one message. */
 const KEPT_BYTES_MAX = 256 * 1024;
 
-export interface Kept {
+export interface RetainedBroadcast {
   /** The context before this broadcast. */
   readonly before: number;
   readonly text: string;
 }
 
-export class Broadcasts {
+export class BroadcastHistory {
   /** The context of an agent that has received every broadcast. */
   readonly context: number;
-  readonly kept: readonly Kept[];
+  readonly kept: readonly RetainedBroadcast[];
   /** The number of older broadcasts that are no longer kept. */
   readonly leftOut: number;
 
-  constructor(context = 0, kept: readonly Kept[] = [], leftOut = 0) {
+  constructor(context = 0, kept: readonly RetainedBroadcast[] = [], leftOut = 0) {
     this.context = context;
     this.kept = kept;
     this.leftOut = leftOut;
   }
 
   /** Returns the history with one more broadcast, dropping the oldest beyond the limits. */
-  and(text: string): Broadcasts {
+  and(text: string): BroadcastHistory {
     const all = [...this.kept, { before: this.context, text }];
-    let [first, bytes] = [all.length - 1, bytesOf(text)];
-    while (first > 0 && all.length - first < KEPT_MAX && (bytes += bytesOf(all[first - 1]!.text)) <= KEPT_BYTES_MAX) first -= 1;
-    return new Broadcasts(nextContext(this.context, text), all.slice(first), this.leftOut + first);
+    let [first, bytes] = [all.length - 1, jsonByteLength(text)];
+    while (first > 0 && all.length - first < KEPT_MAX && (bytes += jsonByteLength(all[first - 1]!.text)) <= KEPT_BYTES_MAX) first -= 1;
+    return new BroadcastHistory(nextContext(this.context, text), all.slice(first), this.leftOut + first);
   }
 
   /**
    * Returns the broadcasts to replay to an agent with this context. Returns null if it missed none, or its context is unknown.
    */
-  missedBy(context: number): ToldAgain | null {
+  missedBy(context: number): ReplayPayload | null {
     const from = context === 0 ? 0 : this.kept.findIndex(({ before }) => before === context);
     const missed = this.kept.slice(from === -1 ? this.kept.length : from);
     if (missed.length === 0) return null;
@@ -48,6 +48,6 @@ export class Broadcasts {
   }
 }
 
-function bytesOf(text: string): number {
+function jsonByteLength(text: string): number {
   return Buffer.byteLength(JSON.stringify(text));
 }

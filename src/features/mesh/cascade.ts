@@ -3,7 +3,7 @@
  * one or more phases, such as class by class.
  */
 import type { mesh } from '../../core/contracts/index.ts';
-import { strategyOf } from './core/index.ts';
+import { resolveStrategy } from './core/index.ts';
 import { count, type Line } from './format.ts';
 import type { Cascade } from './live/types.ts';
 import { CASCADES } from './strategies.ts';
@@ -15,7 +15,7 @@ export function isCascade(strategy: string | undefined): strategy is Cascade {
 
 /** Returns the name of the phase after which the operation stopped, or null if it ran all phases or never started. */
 export function stoppedAfter({ phases }: mesh.Result, strategy: Cascade = 'pipelined'): string | null {
-  return phases.length < strategyOf({ strategy }).phases.length ? (phases.at(-1)?.name ?? null) : null;
+  return phases.length < resolveStrategy({ strategy }).phases.length ? (phases.at(-1)?.name ?? null) : null;
 }
 
 /**

@@ -2,8 +2,8 @@
 import type { Said } from './report.ts';
 import { incidentLines, refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
-import { Sentences } from './sentences.ts';
-import type { DeskRequest, DeskAnswer } from './commands/types.ts';
+import { Conversation } from './sentences.ts';
+import type { MeshCommandRequest, MeshCommandReply } from './commands/types.ts';
 import { AdminCommands } from './commands/administration.ts';
 import { StatusCommands } from './commands/status.ts';
 import { JobCommands } from './commands/jobs.ts';
@@ -11,7 +11,7 @@ import { MessagingCommands } from './commands/messaging.ts';
 import { lastBroadcast, recentActivity } from './commands/recent.ts';
 import { type SentenceModel, translateSentence } from './sentences/model.ts';
 
-export type { DeskAnswer, DeskRequest, MeshLive, MeshTop } from './commands/types.ts';
+export type { MeshCommandReply, MeshCommandRequest, MeshLive, MeshTop } from './commands/types.ts';
 
 const HISTORY_MAX = 100;
 /** Commands that are typed as `skein mesh <command>`. */
@@ -20,13 +20,13 @@ const MESH_SUBCOMMANDS = new Set(
 );
 /** Read-only commands, which the report leaves out. */
 const QUIET = new Set(['top', 'live', 'report', 'job', 'jobs', 'conflicts', 'incidents']);
-const OF_JOBS = new Set(['job', 'jobs', 'answer', 'cancel', 'on-call', 'people']);
+const JOB_COMMANDS = new Set(['job', 'jobs', 'answer', 'cancel', 'on-call', 'people']);
 const INCIDENTS_SHOWN = 20;
 
 /** Runs the commands of `skein mesh` against a mesh in this process, and returns their text and data. */
 export class Desk {
   readonly #mesh: LiveMesh;
-  readonly #sentences: Sentences;
+  readonly #sentences: Conversation;
   readonly #status: StatusCommands;
   readonly #messaging: MessagingCommands;
   readonly #jobs: JobCommands;
@@ -40,14 +40,14 @@ export class Desk {
   constructor(live: LiveMesh, model?: SentenceModel) {
     this.#mesh = live;
     this.#model = model;
-    this.#sentences = new Sentences(live, (request) => this.#answer(request));
+    this.#sentences = new Conversation(live, (request) => this.#answer(request));
     this.#admin = new AdminCommands(live);
     this.#jobs = new JobCommands(live);
     this.#messaging = new MessagingCommands(live, this.#jobs);
     this.#status = new StatusCommands(live, this.#sentences);
   }
 
-  async answer(request: DeskRequest): Promise<DeskAnswer> {
+  async answer(request: MeshCommandRequest): Promise<MeshCommandReply> {
     const began = performance.now();
     const answer = await this.#answer(request);
     if (request.plan !== true && !QUIET.has(request.verb)) {
@@ -55,18 +55,18 @@ export class Desk {
       this.#history.push({
         at: Date.now() - tookMs,
         tookMs,
-        command: commandOf(request),
+        command: formatCommandLine(request),
         says: answer.says.map(({ text }) => text),
         ok: answer.ok,
       });
       if (this.#history.length > HISTORY_MAX) this.#history.shift();
     }
     // Jobs are done by external programs and people, so their results are real even if the mesh's agents are synthetic.
-    const isOfJobs = answer.jobs !== undefined || OF_JOBS.has(request.verb);
-    return { synthetic: this.#mesh.synthetic && !isOfJobs, ...answer };
+    const isJobCommand = answer.jobs !== undefined || JOB_COMMANDS.has(request.verb);
+    return { synthetic: this.#mesh.synthetic && !isJobCommand, ...answer };
   }
 
-  async #answer(request: DeskRequest): Promise<DeskAnswer> {
+  async #answer(request: MeshCommandRequest): Promise<MeshCommandReply> {
     const { verb, target, plan = false } = request;
     switch (verb) {
       case 'status':
@@ -128,7 +128,7 @@ export class Desk {
       case 'report':
         return { ok: true, says: [], data: await this.#mesh.report(this.#history) };
       case 'say':
-        return this.#say(request);
+        return this.#runSentence(request);
       case 'people':
         return this.#jobs.people();
       case 'recent':
@@ -140,7 +140,7 @@ export class Desk {
     }
   }
 
-  async #say(request: DeskRequest): Promise<DeskAnswer> {
+  async #runSentence(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (this.#model === undefined || request.calls !== undefined) return this.#sentences.say(request);
     const translated = await translateSentence(request.text ?? '', this.#model, { cwd: process.cwd(), env: process.env });
     if (translated.ok) return this.#sentences.say({ ...request, ...translated.value });
@@ -150,18 +150,18 @@ export class Desk {
 }
 
 /** The command line equivalent to a request. */
-function commandOf({ verb, text, target, capability, sample, strategy, stages, count: number }: DeskRequest): string {
-  const said = text === undefined ? '' : ` "${text}"`;
-  if (verb === 'say') return `skein mesh${said}`;
-  const own = MESH_SUBCOMMANDS.has(verb) ? 'mesh ' : '';
-  const much = number === undefined ? '' : verb === 'kill' ? ` ${number}%` : ` ${number}`;
-  const meant =
+function formatCommandLine({ verb, text, target, capability, sample, strategy, stages, count: number }: MeshCommandRequest): string {
+  const quotedText = text === undefined ? '' : ` "${text}"`;
+  if (verb === 'say') return `skein mesh${quotedText}`;
+  const prefix = MESH_SUBCOMMANDS.has(verb) ? 'mesh ' : '';
+  const countArg = number === undefined ? '' : verb === 'kill' ? ` ${number}%` : ` ${number}`;
+  const targetArg =
     target === undefined || (target === 'mesh' && verb === 'kill')
       ? ''
       : ['broadcast', 'ask', 'delegate'].includes(verb)
         ? ` --to ${target}`
         : ` ${target}`;
-  const wants = capability === undefined ? '' : /^(ex|in)clude$/.test(verb) ? ` ${capability}` : ` --capability ${capability}`;
-  const way = `${strategy === undefined ? '' : ` --strategy ${strategy}`}${stages === undefined ? '' : ` --stages ${stages.join(',')}`}`;
-  return `skein ${own}${verb}${said}${much}${meant}${wants}${sample === undefined ? '' : ` --sample ${sample}`}${way}`;
+  const capabilityArg = capability === undefined ? '' : /^(ex|in)clude$/.test(verb) ? ` ${capability}` : ` --capability ${capability}`;
+  const strategyArgs = `${strategy === undefined ? '' : ` --strategy ${strategy}`}${stages === undefined ? '' : ` --stages ${stages.join(',')}`}`;
+  return `skein ${prefix}${verb}${quotedText}${countArg}${targetArg}${capabilityArg}${sample === undefined ? '' : ` --sample ${sample}`}${strategyArgs}`;
 }

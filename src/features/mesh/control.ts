@@ -3,11 +3,11 @@
  * request and one reply. `place` is the project directory, which has at most one running mesh.
  */
 import { resolve } from 'node:path';
-import { messageOf } from '../../core/kernel/index.ts';
-import { callHost, clearDeadHost, type ControlServer, placesOf, serveHost } from '../../runtime/embedded/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
+import { callHost, clearDeadHost, type ControlServer, repositoryPlaces, serveHost } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { Desk, type DeskAnswer, type DeskRequest } from './commands.ts';
+import { Desk, type MeshCommandReply, type MeshCommandRequest } from './commands.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { untilT } from './live/operations.ts';
 import { taskMs } from './live/timing.ts';
@@ -30,28 +30,28 @@ export interface MeshServer extends ControlServer {
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
   await withdraw(place); // an explicit server replaces one from `offerMesh`
   const began = performance.now();
-  let desk: Desk | null = null;
-  const server = await serveHost(hostFileOf(place), async (request) => {
+  let commands: Desk | null = null;
+  const server = await serveHost(meshHostFile(place), async (request) => {
     if (request.verb === 'down') {
       setImmediate(onDown);
       const text =
-        desk === null ? 'the mesh will stop as soon as it has finished starting' : 'stopping the mesh; its saved state is kept';
-      return { ok: true, answer: { ok: true, says: [{ text }] } satisfies DeskAnswer };
+        commands === null ? 'the mesh will stop as soon as it has finished starting' : 'stopping the mesh; its saved state is kept';
+      return { ok: true, answer: { ok: true, says: [{ text }] } satisfies MeshCommandReply };
     }
-    if (desk === null)
+    if (commands === null)
       return {
         ok: false,
         detail: `the mesh is still starting (${formatDuration(performance.now() - began)} so far); try again in a moment`,
       };
-    return { ok: true, answer: await desk.answer(request) };
+    return { ok: true, answer: await commands.answer(request) };
   });
-  return { ...server, up: (live) => void (desk = new Desk(live)) };
+  return { ...server, up: (live) => void (commands = new Desk(live)) };
 }
 
 /** Serves a program's mesh until it is closed, unless a mesh is already served for this directory. */
 export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
   if (meshIsLive(place)) return;
-  const down = (): void => void live.close().catch((error: unknown) => process.emitWarning(messageOf(error)));
+  const down = (): void => void live.close().catch((error: unknown) => process.emitWarning(errorMessage(error)));
   const server = await serveMesh(place, down).catch((error: unknown) => {
     if (meshIsLive(place)) return null; // another mesh started at the same moment
     throw error;
@@ -70,20 +70,20 @@ async function withdraw(place: string): Promise<void> {
 
 /** Whether a mesh is running for this directory. It removes the files that a killed one left behind. */
 export function meshIsLive(place: string): boolean {
-  return !clearDeadHost(hostFileOf(place));
+  return !clearDeadHost(meshHostFile(place));
 }
 
-export async function callMesh(place: string, request: DeskRequest): Promise<Outcome<DeskAnswer>> {
+export async function callMesh(place: string, request: MeshCommandRequest): Promise<Outcome<MeshCommandReply>> {
   const task = CALLING.includes(request.verb) ? (request.stages?.length ?? PHASES_MAX) * taskMs(request.minutes) : 0;
-  const reply = await callHost(hostFileOf(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);
+  const reply = await callHost(meshHostFile(place), { ...request }, ANSWER_MS_MAX + untilT(request.at) + task);
   if (reply.kind === 'answer')
     return reply.answer.ok
-      ? { ok: true, value: reply.answer['answer'] as DeskAnswer }
+      ? { ok: true, value: reply.answer['answer'] as MeshCommandReply }
       : refuse('refused', reply.answer.detail, [], 'skein status mesh');
   const what = reply.kind === 'no-answer' ? reply.detail.replace('the host', 'the mesh') : 'no mesh is running here';
   return refuse('missing', what, [], 'skein mesh up');
 }
 
-function hostFileOf(place: string): string {
-  return placesOf(place).hostFile('mesh');
+function meshHostFile(place: string): string {
+  return repositoryPlaces(place).hostFile('mesh');
 }

@@ -4,10 +4,10 @@
  */
 import type { mesh } from '../../core/contracts/index.ts';
 import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
-import type { InHand } from './io/index.ts';
+import type { WorkInProgress } from './io/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import type { Broadcasts } from './broadcasts.ts';
-import type { DeskAnswer, Line } from './commands/types.ts';
+import type { BroadcastHistory } from './broadcasts.ts';
+import type { MeshCommandReply, Line } from './commands/types.ts';
 import type { Kpis } from './kpis.ts';
 import type { MeshFigures, Told } from './live/types.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
@@ -20,37 +20,37 @@ export const SYNTHETIC = 'synthetic agents: they run none of your code, so these
 /** The most items that are listed individually. The rest are given as a count. */
 export const SHOWN = 5;
 
-const whole: Intl.NumberFormat = new Intl.NumberFormat('en');
-export const count = (value: number): string => whole.format(Math.round(value));
+const integerFormat: Intl.NumberFormat = new Intl.NumberFormat('en');
+export const count = (value: number): string => integerFormat.format(Math.round(value));
 const percent = (part: number, of: number): string =>
   of === 0 ? '0 %' : part === of ? '100 %' : `${(Math.floor((1_000 * part) / of) / 10).toFixed(1)} %`;
-export const many = (value: number, one: string, more = `${one}s`): string => `${count(value)} ${value === 1 ? one : more}`;
+export const pluralize = (value: number, one: string, more = `${one}s`): string => `${count(value)} ${value === 1 ? one : more}`;
 
-export function refused(text: string, next: string): DeskAnswer {
+export function refused(text: string, next: string): MeshCommandReply {
   return { ok: false, says: [{ text, tone: 'alarm' }], next };
 }
 
 export function jobLines(jobs: readonly Job[], now: number): readonly Line[] {
   return jobs.map((job) => {
     const { state, agent, asked, at, ended_at: endedAt, answer_by: answerBy, by } = job;
-    const who = agent === null ? asked.at(-1) : `agent ${agent}`;
-    const said: Readonly<Record<Job['state'], string>> = {
-      running: `running on ${who} for ${formatDuration(now - at)}`,
+    const assignee = agent === null ? asked.at(-1) : `agent ${agent}`;
+    const stateText: Readonly<Record<Job['state'], string>> = {
+      running: `running on ${assignee} for ${formatDuration(now - at)}`,
       waiting: `waiting until someone is on call for ${job.capability}`,
-      asked: `waiting for ${asked.join(' and ')} until ${timeText(answerBy)}`,
+      asked: `waiting for ${asked.join(' and ')} until ${formatClockTime(answerBy)}`,
       done: `done by ${by} in ${formatDuration((endedAt ?? now) - at)}`,
-      failed: `failed after ${formatDuration((endedAt ?? now) - at)} (${who})`,
+      failed: `failed after ${formatDuration((endedAt ?? now) - at)} (${assignee})`,
       expired: 'not answered in time',
       cancelled: 'cancelled or halted',
     };
     const tone = state === 'failed' || state === 'expired' ? 'alarm' : endedAt === null ? 'plain' : 'dim';
-    const unsure = state === 'asked' && job.answer !== '' ? ` (${job.answer.split('\n')[0]!})` : '';
-    return { text: `job ${job.job}  ${said[state]}: ${job.text.split('\n')[0]!.slice(0, 80)}${unsure}`, tone };
+    const notifyError = state === 'asked' && job.answer !== '' ? ` (${job.answer.split('\n')[0]!})` : '';
+    return { text: `job ${job.job}  ${stateText[state]}: ${job.text.split('\n')[0]!.slice(0, 80)}${notifyError}`, tone };
   });
 }
 
 /** Formats a time as `14:30` for today and otherwise as `Mon 09:00`, in the time zone of the mesh's process. */
-export function timeText(at: number): string {
+export function formatClockTime(at: number): string {
   const isToday = new Date(at).toDateString() === new Date().toDateString();
   const day = isToday ? '' : `${new Date(at).toLocaleDateString('en', { weekday: 'short' })} `;
   return day + new Date(at).toTimeString().slice(0, 5);
@@ -83,7 +83,7 @@ export function panel(status: MeshStatus, now: number): readonly Line[] {
     row('agents', `${count(up)} of ${count(agents)} active (${percent(up, agents)})`, up < 0.95 * agents ? 'alarm' : 'strong'),
     row(
       'sectors',
-      `${healthySectors} of ${sectors} healthy${openClusters > 0 ? `, ${many(openClusters, 'cluster')} with an open circuit breaker` : ''}`,
+      `${healthySectors} of ${sectors} healthy${openClusters > 0 ? `, ${pluralize(openClusters, 'cluster')} with an open circuit breaker` : ''}`,
       healthySectors < sectors ? 'strong' : 'dim',
     ),
     row('mean impedance', `${formatDuration(meanImpedanceMs)} (time an agent needs to be ready)`, 'dim'),
@@ -115,11 +115,11 @@ type Escalated = Pick<MeshStatus, 'escalated'>;
 export function escalatedText({ escalated }: Escalated, now: number): readonly string[] {
   if (escalated === null) return [];
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
-  const first = `${many(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
+  const first = `${pluralize(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
   const late = due <= at + 1 ? 'needs immediate action' : `overdue for ${formatDuration(now - due)}`;
   return [
     `${first}, ${late}, open for ${formatDuration(now - at)}: ${type}, ${expected} vs. ${received}`,
-    settlingCommand(escalated),
+    resolveCommand(escalated),
   ];
 }
 
@@ -131,28 +131,28 @@ export function escalatedLines(status: Escalated, now: number): readonly Line[] 
 }
 
 /** Returns the command that resolves a conflict. A hash mismatch needs a reload, and all others need an operator's decision. */
-export function settlingCommand({ id, agent, type }: Pick<ConflictRecord, 'id' | 'agent' | 'type'>): string {
+export function resolveCommand({ id, agent, type }: Pick<ConflictRecord, 'id' | 'agent' | 'type'>): string {
   return type === 'HASH_MISMATCH' ? `skein heal agent/${agent}` : `skein mesh resolve ${id} "who is right, and why"`;
 }
 
 /** Lists the questions that wait for a person, with the command that answers each. */
 export function askedLines(asked: readonly Job[]): readonly Line[] {
   return asked.slice(0, SHOWN).map((job) => ({
-    text: `${'waiting for'.padEnd(18)}${job.asked.join(' or ')} until ${timeText(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
+    text: `${'waiting for'.padEnd(18)}${job.asked.join(' or ')} until ${formatClockTime(job.answer_by)}: ${job.text.split('\n')[0]!.slice(0, 60)}  skein mesh answer ${job.job} "..."`,
     tone: 'strong',
   }));
 }
 
-export function busy(
+export function activityLines(
   { rootLagP99Ms, hosts, memoryBytes, acknowledged, shed }: MeshFigures,
-  inHand: readonly InHand[],
+  inHand: readonly WorkInProgress[],
 ): readonly Line[] {
   const lags = hosts.map(({ lagP99Ms }) => formatDuration(lagP99Ms)).join(', ');
   return [
     { text: `event loop lag    main thread ${formatDuration(rootLagP99Ms)}, hosts ${lags} (p99)`, tone: 'dim' },
     { text: `memory            ${Math.round(memoryBytes / 1e6)} MB, all threads`, tone: 'dim' },
     { text: `acknowledgements  ${count(acknowledged)} since start-up`, tone: 'dim' },
-    ...(shed === 0 ? [] : [{ text: `dropped           ${many(shed, 'message')} under overload`, tone: 'alarm' } as const]),
+    ...(shed === 0 ? [] : [{ text: `dropped           ${pluralize(shed, 'message')} under overload`, tone: 'alarm' } as const]),
     ...inHand.map(({ agent, text, waitingOn, sinceMs }) => ({
       text: `agent ${String(agent).padEnd(11)} ${text.slice(0, 40)}, waiting on ${waitingOn}, ${formatDuration(sinceMs)}`,
     })),
@@ -164,7 +164,7 @@ export function arrivalLines({ result, picture, timed }: Told): readonly Line[] 
   const invited = sum(result, (phase) => phase.invited);
   const { committed, inWindow, windowMs, offUs, target, at, conflicts } = picture;
   const rejected: Line[] =
-    conflicts === 0 ? [] : [{ text: `${many(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``, tone: 'conflict' }];
+    conflicts === 0 ? [] : [{ text: `${pluralize(conflicts, 'agent')} rejected it; see \`skein mesh conflicts\``, tone: 'conflict' }];
   if (!timed) {
     const done = sum(result, (phase) => phase.committed);
     const text = `${count(done)} of ${count(invited)} received it in ${formatDuration(result.took_ms)} (${percent(done, invited)})`;
@@ -199,24 +199,24 @@ export function behindLines(behind: number): readonly Line[] {
   if (behind === 0) return [];
   return [
     {
-      text: `${many(behind, 'agent')} missed earlier broadcasts: not counted until caught up`,
+      text: `${pluralize(behind, 'agent')} missed earlier broadcasts: not counted until caught up`,
       tone: 'conflict',
     },
   ];
 }
 
 /** Reports how many broadcasts are replayed to restarted agents, and how many are too old for that. */
-export function toldAgainLines({
+export function replayLines({
   said: { kept, leftOut },
   behind,
 }: {
-  readonly said: Broadcasts;
+  readonly said: BroadcastHistory;
   readonly behind: number;
 }): readonly Line[] {
   if (kept.length === 0) return [];
-  const older = leftOut === 0 ? '' : `; ${many(leftOut, 'older broadcast')} no longer retained and not replayed`;
+  const older = leftOut === 0 ? '' : `; ${pluralize(leftOut, 'older broadcast')} no longer retained and not replayed`;
   return [
-    { text: `replaying ${many(kept.length, 'broadcast')} to restarted agents${older}`, tone: 'dim' },
+    { text: `replaying ${pluralize(kept.length, 'broadcast')} to restarted agents${older}`, tone: 'dim' },
     ...behindLines(behind),
   ];
 }
@@ -233,17 +233,17 @@ export function kpiLines(kpis: Kpis): readonly Line[] {
 export function agentLines(row: AgentStatus): readonly Line[] {
   const { agent, agentClass, cluster, sector, state, impedanceMs, impedanceScore, forwardMs, reverseMs, serviceMs } = row;
   const { queueDepth, reliability, skills, anomalies, clock, context, observations } = row;
-  const asked = reliability === null ? 'no requests in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
+  const reliabilityText = reliability === null ? 'no requests in the last hour' : `${percent(reliability, 1)} answered in the last hour`;
   return [
     { text: `agent ${agent}, class ${agentClass}, cluster ${cluster}, sector ${sector}: ${state}`, tone: 'strong' },
     {
-      text: `needs ${formatDuration(impedanceMs)} to be ready (impedance score ${impedanceScore}), based on ${many(observations, 'measurement')}`,
+      text: `needs ${formatDuration(impedanceMs)} to be ready (impedance score ${impedanceScore}), based on ${pluralize(observations, 'measurement')}`,
     },
     {
       text: `outbound ${formatDuration(forwardMs)}, work ${formatDuration(serviceMs)}, return ${formatDuration(reverseMs)}, ${count(queueDepth)} queued; clock error at most ${formatDuration(clock.boundMs)}`,
       tone: 'dim',
     },
-    { text: `${asked}; context hash ${context.toString(16).padStart(8, '0')}`, tone: 'dim' },
+    { text: `${reliabilityText}; context hash ${context.toString(16).padStart(8, '0')}`, tone: 'dim' },
     { text: `capabilities: ${skills.map(({ capability }) => capability).join(', ') || 'none'}`, tone: 'dim' },
     ...anomalies.map((each): Line => ({
       text: each === 'spike' ? 'latency is more than twice its normal value' : 'latency is unpredictable',
@@ -253,7 +253,7 @@ export function agentLines(row: AgentStatus): readonly Line[] {
 }
 
 export function urgentLine({ agent, type, priority, resolveBy }: ConflictRecord): Line {
-  return { text: `agent ${agent}: ${type}, priority ${priority}, resolve by ${timeText(resolveBy)}`, tone: 'conflict' };
+  return { text: `agent ${agent}: ${type}, priority ${priority}, resolve by ${formatClockTime(resolveBy)}`, tone: 'conflict' };
 }
 
 /** Describes the trend of the last hour, if there are at least two samples. `active` is the current share of active agents. */
@@ -271,19 +271,19 @@ export function conflictLines({ conflicts, open, total, next }: ConflictPage): r
   const lines = conflicts.map(({ id, at, agent, type, priority, resolveBy, expected, received, settled }): Line => {
     const end =
       settled === null
-        ? `open, priority ${priority}${resolveBy > at + 1 ? `, until ${timeText(resolveBy)}` : ''}  ${id}`
+        ? `open, priority ${priority}${resolveBy > at + 1 ? `, until ${formatClockTime(resolveBy)}` : ''}  ${id}`
         : `${settled.by}: ${settled.how}`;
-    const text = `${timeText(at)}  agent ${agent}  ${type}  ${expected} vs. ${received}  ${end}`;
+    const text = `${formatClockTime(at)}  agent ${agent}  ${type}  ${expected} vs. ${received}  ${end}`;
     return { text, tone: settled === null ? 'conflict' : 'dim' };
   });
   const more = next === null ? '' : `, older ones: --before ${next}`;
-  return [...lines, { text: `${many(total, 'conflict')} so far, ${count(open)} open${more}`, tone: 'dim' }];
+  return [...lines, { text: `${pluralize(total, 'conflict')} so far, ${count(open)} open${more}`, tone: 'dim' }];
 }
 
 export function incidentLines(incidents: readonly Incident[]): readonly Line[] {
   if (incidents.length === 0) return [{ text: 'no incidents in the last week', tone: 'dim' }];
   return incidents.map(({ at, failure, where, agents, done, escalated, times = 1 }) => ({
-    text: `${timeText(at)}  ${where}  ${failure}, ${many(agents, 'agent')}: ${done}${times > 1 ? `, ${times} times in a day` : ''}`,
+    text: `${formatClockTime(at)}  ${where}  ${failure}, ${pluralize(agents, 'agent')}: ${done}${times > 1 ? `, ${times} times in a day` : ''}`,
     tone: escalated ? 'strong' : 'dim',
   }));
 }

@@ -4,7 +4,7 @@
  */
 export { STRATEGIES, STRATEGIES as MESH_STRATEGIES } from './strategies.ts';
 export { callMesh, meshIsLive, serveMesh } from './control.ts';
-export { Desk, type DeskAnswer, type DeskRequest, type MeshLive, type MeshTop } from './commands.ts';
+export { Desk, type MeshCommandReply, type MeshCommandRequest, type MeshLive, type MeshTop } from './commands.ts';
 export { escalatedText, type Line, panel, SYNTHETIC as MESH_SYNTHETIC } from './format.ts';
 export { programsFor, type Programs } from './programs.ts';
 export {
@@ -37,7 +37,7 @@ export type {
   GatherOutcome,
   GatherResult,
 } from '../../platform/gather-types.ts';
-export { countOf } from './gather/tally.ts';
+export { amountToCount } from './gather/tally.ts';
 export { GATHER_RULES, invite } from './gather/options.ts';
 export { parseSentence, type Reading } from './sentences/grammar.ts';
 export type { Call, Scope } from './sentences/calls.ts';

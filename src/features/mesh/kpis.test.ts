@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { type Kpi, kpisOf, type Measured, type OperationEntry } from './kpis.ts';
+import { type Kpi, computeKpis, type KpiInputs, type OperationEntry } from './kpis.ts';
 
-const nothing: Measured = {
+const nothing: KpiInputs = {
   entries: [],
   agents: 30_000,
   service: { at: 0, days: [], outages: [], open: [], lost: 0, backedUpAt: null },
@@ -17,8 +17,8 @@ const NAMES = [
   'planning 30,000 sends, CPU',
   'said by the root for one operation, p95',
 ];
-function shown(measured: Partial<Measured>): readonly Pick<Kpi, 'value' | 'met'>[] {
-  const { rows } = kpisOf({ ...nothing, ...measured });
+function shown(measured: Partial<KpiInputs>): readonly Pick<Kpi, 'value' | 'met'>[] {
+  const { rows } = computeKpis({ ...nothing, ...measured });
   return NAMES.map((name) => rows.find((row) => row.name === name)!).map(({ value, met }) => ({ value, met }));
 }
 
@@ -66,7 +66,7 @@ test('what was measured is held against its target', () => {
 test('an operation of several phases is not judged as one cascade', () => {
   const cost = { said: 206, planned: 2_800, sends: 28_000 };
   const inOrder = { ...entry, operation: 'sync-2', phases: 5, took: 4_037, lead: 1_500, cost: { ...cost, said: 685 } };
-  const { rows } = kpisOf({ ...nothing, entries: [{ ...entry, phases: 1, cost }, inOrder] });
+  const { rows } = computeKpis({ ...nothing, entries: [{ ...entry, phases: 1, cost }, inOrder] });
   expect(rows.filter(({ met }) => met === false)).toEqual([]);
   expect(rows.find(({ name }) => name === 'cascade, p95')!.value).toBe('200 ms (n = 1)');
 });

@@ -3,7 +3,7 @@
  * entry per operation with the numbers of agents that were invited, ready, in conflict, and committed within the window around
  * the target time T. A KPI without data is reported as unknown, never as met.
  */
-import type { Accuracy, Calibration, Job, Service } from './core/index.ts';
+import type { Accuracy, Calibration, Job, AvailabilityReport } from './core/index.ts';
 import type { Cost } from './root-cost.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 
@@ -82,10 +82,10 @@ const SERVED_MS_MIN = 3_600_000;
 /** The id prefix of operations that only measure latency. The KPIs ignore them. */
 export const MEASURE = 'measure';
 
-export interface Measured {
+export interface KpiInputs {
   readonly entries: readonly OperationEntry[];
   readonly agents: number;
-  readonly service: Service;
+  readonly service: AvailabilityReport;
   readonly accuracy: Accuracy;
   readonly calibration: readonly Calibration[];
   /** The clock error bound of each host, in milliseconds. */
@@ -93,17 +93,17 @@ export interface Measured {
   readonly jobs: readonly Job[];
 }
 
-export function kpisOf({ entries, agents, service, accuracy, calibration, clockBoundsMs, jobs }: Measured): Kpis {
-  const asked = entries.filter(({ invited, operation }) => invited > 0 && !operation.startsWith(MEASURE));
-  const sum = (of: (entry: OperationEntry) => number): number => asked.reduce((total, entry) => total + of(entry), 0);
+export function computeKpis({ entries, agents, service, accuracy, calibration, clockBoundsMs, jobs }: KpiInputs): Kpis {
+  const operations = entries.filter(({ invited, operation }) => invited > 0 && !operation.startsWith(MEASURE));
+  const sum = (of: (entry: OperationEntry) => number): number => operations.reduce((total, entry) => total + of(entry), 0);
   const invited = sum((entry) => entry.invited);
-  const share = (name: string, part: number, of: number, least: number, target: string, isMost = false): Kpi => {
+  const share = (name: string, part: number, of: number, least: number, target: string, isUpperLimit = false): Kpi => {
     if (of === 0) return { name, value: 'unknown yet', target, met: null };
     const value = (100 * part) / of;
-    return { name, value: `${value.toFixed(2)} %`, target, met: isMost ? value <= least : value >= least };
+    return { name, value: `${value.toFixed(2)} %`, target, met: isUpperLimit ? value <= least : value >= least };
   };
   // The latency and cost targets apply to mesh-wide operations with one phase and an automatic T.
-  const cascades = asked.filter(({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1);
+  const meshWide = operations.filter(({ invited: all, given, phases = 1 }) => all >= MESH_WIDE * agents && !given && phases === 1);
   const span = (name: string, values: readonly number[], most: number): Kpi => {
     const value = values.toSorted((a, b) => a - b)[Math.min(values.length - 1, Math.floor(0.95 * values.length))];
     const target = `<= ${most.toLocaleString('en')} ms`;
@@ -111,16 +111,16 @@ export function kpisOf({ entries, agents, service, accuracy, calibration, clockB
     return { name, value: `${value} ms (n = ${values.length})`, target, met: value <= most };
   };
   const byCluster = new Map<number, { invited: number; committed: number }>();
-  for (const { clusters } of asked)
+  for (const { clusters } of operations)
     for (const [cluster, of, committed] of clusters) {
       const known = byCluster.get(cluster) ?? { invited: 0, committed: 0 };
       byCluster.set(cluster, { invited: known.invited + of, committed: known.committed + committed });
     }
-  const good = asked.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length;
+  const good = operations.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length;
   return {
-    operations: asked.length,
+    operations: operations.length,
     rows: [
-      share('operations that reached quorum', good, asked.length, 99, '>= 99 %'),
+      share('operations that reached quorum', good, operations.length, 99, '>= 99 %'),
       share(
         'agents ready at T, over invited',
         sum((entry) => entry.committed),
@@ -160,30 +160,30 @@ export function kpisOf({ entries, agents, service, accuracy, calibration, clockB
         '<= 0.5 %',
         true,
       ),
-      chronic(asked, agents),
+      chronicLatenessKpi(operations, agents),
       span(
         'cascade, p95',
-        cascades.map(({ took }) => took),
+        meshWide.map(({ took }) => took),
         1_000,
       ),
       span(
         'from asking all to T, p95',
-        cascades.map(({ lead }) => lead),
+        meshWide.map(({ lead }) => lead),
         1_200,
       ),
       span(
         'ready and waiting for T, p95',
-        cascades.map(({ held }) => held),
+        meshWide.map(({ held }) => held),
         500,
       ),
       share('clocks known within 5 ms', clockBoundsMs.filter((bound) => bound <= 5).length, clockBoundsMs.length, 90, '>= 90 %'),
-      promised(calibration),
-      ...predicted(accuracy),
-      ...rootCosts(cascades),
-      available(service),
-      recovered(service, 'cluster', 5),
-      recovered(service, 'sector', 15),
-      ...people(jobs),
+      calibrationKpi(calibration),
+      ...predictionKpis(accuracy),
+      ...rootCosts(meshWide),
+      availabilityKpi(service),
+      outageKpi(service, 'cluster', 5),
+      outageKpi(service, 'sector', 15),
+      ...responseKpis(jobs),
     ].map(withLabel),
     weakest: [...byCluster]
       .map(([cluster, each]) => ({ cluster, ...each }))
@@ -198,12 +198,12 @@ function withLabel(kpi: Kpi): Kpi {
 }
 
 /** The share of agents that miss T in more than one of twenty operations. It needs at least `CHRONIC_MIN` operations. */
-function chronic(asked: readonly OperationEntry[], agents: number): Kpi {
+function chronicLatenessKpi(operations: readonly OperationEntry[], agents: number): Kpi {
   const [name, target] = ['agents late again and again', '<= 1 %'];
-  if (asked.length < CHRONIC_MIN) return { name, value: 'unknown yet', target, met: null };
+  if (operations.length < CHRONIC_MIN) return { name, value: 'unknown yet', target, met: null };
   const missed = new Map<number, number>();
-  for (const entry of asked) for (const agent of entry.missed) missed.set(agent, (missed.get(agent) ?? 0) + 1);
-  const late = [...missed.values()].filter((times) => times > 0.05 * asked.length).length;
+  for (const entry of operations) for (const agent of entry.missed) missed.set(agent, (missed.get(agent) ?? 0) + 1);
+  const late = [...missed.values()].filter((times) => times > 0.05 * operations.length).length;
   return { name, value: `${((100 * late) / agents).toFixed(2)} %`, target, met: late <= 0.01 * agents };
 }
 
@@ -211,7 +211,7 @@ function chronic(asked: readonly OperationEntry[], agents: number): Kpi {
  * The worst calibration error. A prediction at the 0.95 quantile should hold 95 % of the time; otherwise it is too short or too
  * long.
  */
-function promised(calibration: readonly Calibration[]): Kpi {
+function calibrationKpi(calibration: readonly Calibration[]): Kpi {
   const off = calibration
     .filter(({ predictions }) => predictions >= PREDICTIONS_MIN)
     .map(({ tau, covered }) => 100 * Math.abs(covered - tau));
@@ -227,7 +227,7 @@ function atMost(name: string, value: number | null, most: number, unit: string, 
   return { name, value: `${Math.round(10 * value) / 10} ${unit}`, target, met: value <= most };
 }
 
-function predicted({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
+function predictionKpis({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
   const [name, target] = ['class A within 50 ms of its prediction', '>= 98 %'];
   return [
     near === null
@@ -239,33 +239,33 @@ function predicted({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
 }
 
 /** The root's CPU time and traffic. Only mesh-wide operations count, because their cost does not depend on a list of targets. */
-function rootCosts(cascades: readonly OperationEntry[]): readonly Kpi[] {
-  const costs = cascades.flatMap(({ cost }) => (cost === undefined ? [] : [cost]));
-  const said = costs.map((cost) => cost.said).toSorted((a, b) => a - b)[Math.floor(0.95 * costs.length)] ?? null;
+function rootCosts(meshWide: readonly OperationEntry[]): readonly Kpi[] {
+  const costs = meshWide.flatMap(({ cost }) => (cost === undefined ? [] : [cost]));
+  const sentBytes = costs.map((cost) => cost.said).toSorted((a, b) => a - b)[Math.floor(0.95 * costs.length)] ?? null;
   const sends = costs.reduce((sum, cost) => sum + cost.sends, 0);
   const plannedMs = costs.reduce((sum, { planned }) => sum + planned, 0) / 1_000;
   const planning = sends < PLANNED_MIN ? null : (30_000 * plannedMs) / sends;
   return [
     atMost('planning 30,000 sends, CPU', planning, 5, 'ms', '<= 5 ms with standbys'),
-    atMost('said by the root for one operation, p95', said, 256, 'bytes', '<= 256 bytes and the payload'),
+    atMost('said by the root for one operation, p95', sentBytes, 256, 'bytes', '<= 256 bytes and the payload'),
   ];
 }
 
 /**
  * How many questions people answered in time. This takes minutes or hours, so it is kept apart from the millisecond latencies.
  */
-function people(jobs: readonly Job[]): readonly Kpi[] {
-  const asked = jobs.filter(({ agent, state }) => agent === null && (state === 'done' || state === 'expired'));
-  if (asked.length === 0) return [];
-  const took = asked
+function responseKpis(jobs: readonly Job[]): readonly Kpi[] {
+  const questions = jobs.filter(({ agent, state }) => agent === null && (state === 'done' || state === 'expired'));
+  if (questions.length === 0) return [];
+  const took = questions
     .flatMap(({ state, at, ended_at: endedAt }) => (state === 'done' ? [endedAt! - at] : []))
     .toSorted((a, b) => a - b);
   const half = took.length === 0 ? '' : `, half within ${formatDuration(took[took.length >> 1]!)}`;
-  const value = `${took.length} of ${asked.length}${half}`;
-  return [{ name: 'people who answered in time', value, target: '>= 90 %', met: took.length >= 0.9 * asked.length }];
+  const value = `${took.length} of ${questions.length}${half}`;
+  return [{ name: 'people who answered in time', value, target: '>= 90 %', met: took.length >= 0.9 * questions.length }];
 }
 
-function available({ days }: Service): Kpi {
+function availabilityKpi({ days }: AvailabilityReport): Kpi {
   const [name, target] = ['time with 95 % of agents active', '>= 99.9 %'];
   const up = days.reduce((sum, each) => sum + each.up_ms, 0);
   if (up === 0) return { name, value: 'unknown yet', target, met: null };
@@ -279,7 +279,7 @@ function available({ days }: Service): Kpi {
 }
 
 /** The longest outage, from its detection until 95 % of the agents were back. An ongoing outage counts until now. */
-function recovered({ outages, open, at }: Service, kind: 'cluster' | 'sector', minutes: number): Kpi {
+function outageKpi({ outages, open, at }: AvailabilityReport, kind: 'cluster' | 'sector', minutes: number): Kpi {
   const [name, target] = [`${kind} back after an outage, longest`, `<= ${minutes} min`];
   const still = open.filter(({ where }) => where.startsWith(kind)).map(({ since }) => at - since);
   const longest = Math.max(-1, ...still, ...outages.filter((each) => each.kind === kind).map((each) => each.longest_ms));

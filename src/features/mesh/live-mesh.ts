@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { mesh } from '../../core/contracts/index.ts';
-import { checkArgument, is, type Json, messageOf, StorageError } from '../../core/kernel/index.ts';
+import { checkArgument, is, type Json, errorMessage, StorageError } from '../../core/kernel/index.ts';
 import {
   type Accuracy,
   type AgentStatus,
@@ -13,33 +13,33 @@ import {
   CLASSES,
   type ConflictPage,
   type Incident,
-  type MeshQuestion,
+  type MeshQuery,
   type MeshStatus,
   type SectorStatus,
-  type Service,
+  type AvailabilityReport,
   type Job,
   type OnCallPerson,
-  type Routed,
+  type RouteResult,
   type Sample,
 } from './core/index.ts';
-import type { InHand, Mix, Traffic, TrafficRoom } from './io/index.ts';
-import { exposition, type HealthServer, serveHealth } from '../../runtime/embedded/index.ts';
+import type { WorkInProgress, Mix, Traffic, TrafficActor } from './io/index.ts';
+import { formatPrometheus, type HealthServer, serveHealth } from '../../runtime/embedded/index.ts';
 import type { StoredWrite } from '../../core/ports/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
-import { type AgentSnapshot, type BackedUp, writeBackup } from './backup.ts';
+import { type AgentSnapshot, type BackupSummary, writeBackup } from './backup.ts';
 import { storePath } from '../../platform/mesh-store-path.ts';
-import type { Broadcasts } from './broadcasts.ts';
-import { type Kpis, kpisOf, type OperationEntry } from './kpis.ts';
-import { machineLoad, type MeshReport, type Moment, momentOf, type Said } from './report.ts';
-import type { Picture } from './picture.ts';
+import type { BroadcastHistory } from './broadcasts.ts';
+import { type Kpis, computeKpis, type OperationEntry } from './kpis.ts';
+import { machineLoad, type MeshReport, type Moment, buildMoment, type Said } from './report.ts';
+import type { MeshMonitor } from './picture.ts';
 import type { MeshOptions, AskOptions, WorkOptions, Told, Begun, MeshFigures, SectorHealth } from './live/types.ts';
-import { agentsIn, coverageOf, sectorHealth } from './live/targets.ts';
+import { agentsIn, targetMask, sectorHealth } from './live/targets.ts';
 import { MESH, type MeshParts, startMesh } from './live/start.ts';
 import { Operations } from './live/operations.ts';
 import { Broadcaster } from './live/broadcaster.ts';
 import { Jobs } from './live/jobs.ts';
 import { measureAgents, untilAllReported, untilRoutable } from './live/warm-up.ts';
-import { readinessOf, readOperations } from './live/monitoring.ts';
+import { meshReadiness, readOperations } from './live/monitoring.ts';
 import { anAgentList, aNumber, checkMeshOptions, checkOperation } from './live/options.ts';
 import { Halts } from './live/halts.ts';
 
@@ -58,7 +58,7 @@ export type {
 const LAG_SAMPLE_MS = 5;
 const MOMENTS_MAX = 6;
 /** After this many rounds an agent's own measurements outweigh the defaults of its class. */
-const MEASURED = 5;
+const WARM_UP_ROUNDS = 5;
 const ROUNDS_MAX = 1_000_000;
 
 /** Starts a mesh like `openMesh`, but without the command socket. */
@@ -81,7 +81,7 @@ export async function startLiveMesh(options: MeshOptions = {}): Promise<LiveMesh
       ['skein_mesh_lost_permille', Math.round((1_000 * picture.lost) / picture.state.length)],
     ]);
     if (options.measured !== false) {
-      await (options.measured === true ? live.measure(MEASURED) : live.measurePaths(MEASURED));
+      await (options.measured === true ? live.measure(WARM_UP_ROUNDS) : live.measurePaths(WARM_UP_ROUNDS));
       await live.settled();
     }
     return live;
@@ -131,9 +131,9 @@ export class LiveMesh {
    * Asks a question without side effects and groups identical answers. Asks a sample (default: 100 agents), or all
    * selected agents if a strategy is set. A module's answers are returned whole, as soon as `quorum` is reached.
    */
-  async ask(text: string, given: AskOptions & { readonly sample?: number } = {}): Promise<Told> {
-    checkOperation('ask', text, given);
-    const { sample, ...options } = given;
+  async ask(text: string, askOptions: AskOptions & { readonly sample?: number } = {}): Promise<Told> {
+    checkOperation('ask', text, askOptions);
+    const { sample, ...options } = askOptions;
     const size = sample ?? (options.strategy === undefined ? 100 : undefined);
     const where = size === undefined ? options.where : { sample: size, ...options.where };
     return this.#operations.run('observe', 'gather', { text }, { ...options, ...(where === undefined ? {} : { where }) });
@@ -261,7 +261,7 @@ export class LiveMesh {
   }
 
   /** The retained broadcasts, which restarted agents receive again. */
-  get said(): Broadcasts {
+  get said(): BroadcastHistory {
     return this.#broadcaster.history;
   }
 
@@ -288,7 +288,7 @@ export class LiveMesh {
   }
 
   /** Writes the state needed to restore this mesh to one file. */
-  async backup(file: string): Promise<BackedUp> {
+  async backup(file: string): Promise<BackupSummary> {
     checkArgument('mesh.backup', 'file', file, is.path);
     const { home, started } = this.#parts;
     const measured = await this.#ask<readonly StoredWrite[]>({ ask: 'measured' });
@@ -304,7 +304,7 @@ export class LiveMesh {
 
   /** Resolves when measurements are available for routing, or after five seconds. */
   settled(): Promise<void> {
-    return untilRoutable((question) => this.#ask<Routed>(question));
+    return untilRoutable((question) => this.#ask<RouteResult>(question));
   }
 
   /** Number of agents. */
@@ -322,7 +322,7 @@ export class LiveMesh {
       clustersOf: (sector: number) => topology.clustersOf(sector),
       members: (cluster: number) => topology.members(cluster),
     };
-    return momentOf(name, this.picture.bytes(), places);
+    return buildMoment(name, this.picture.bytes(), places);
   }
 
   /** Takes a snapshot like `moment`, and keeps it for the report. The last six are kept. */
@@ -371,7 +371,7 @@ export class LiveMesh {
   }
 
   /** Availability and outages. */
-  service(): Promise<Service> {
+  service(): Promise<AvailabilityReport> {
     return this.#ask({ ask: 'service' });
   }
 
@@ -382,7 +382,7 @@ export class LiveMesh {
     const [calibration, jobs] = [await this.calibration(), await this.jobs(false, 1_000)];
     const hosts = this.#parts.places.layout.hosts.map((_, host) => this.agent(this.agentsOf(`host/${host}`)[0] ?? 0));
     const clockBoundsMs = (await Promise.all(hosts)).flatMap((agent) => (agent === null ? [] : [agent.clock.boundMs]));
-    return kpisOf({ ...this.ledger(), service, accuracy, calibration, clockBoundsMs, jobs });
+    return computeKpis({ ...this.ledger(), service, accuracy, calibration, clockBoundsMs, jobs });
   }
 
   /** Measures every agent's latency with this many rounds of the question `measure`. A `work` module is called. */
@@ -407,27 +407,27 @@ export class LiveMesh {
   /** Returns a mask by agent number, with 1 for each agent that one of the targets covers. */
   frozenOf(targets: readonly string[]): Uint8Array {
     checkArgument('mesh.frozenOf', 'targets', targets, is.listOf(is.string));
-    return coverageOf(this.#parts.places, targets);
+    return targetMask(this.#parts.places, targets);
   }
 
   /** The live state of each agent, and recent operations. */
-  get picture(): Picture {
+  get picture(): MeshMonitor {
     return this.#parts.picture;
   }
 
   /** Applies an operator action such as `heal`, `freeze` or `thaw`, without confirmation. */
-  async operate(said: Omit<mesh.Operate, 'by'>): Promise<Json> {
-    checkArgument('mesh.operate', 'said', said, is.object);
-    const isThaw = said.action === 'thaw';
-    const done = this.#operate(said);
+  async operate(request: Omit<mesh.Operate, 'by'>): Promise<Json> {
+    checkArgument('mesh.operate', 'said', request, is.object);
+    const isThaw = request.action === 'thaw';
+    const done = this.#operate(request);
     // Queue the catch-up now, so that a broadcast issued during the thaw comes after it.
     if (isThaw) await this.#broadcaster.afterThaw(done);
     return done;
   }
 
-  async #operate(said: Omit<mesh.Operate, 'by'>): Promise<Json> {
-    const done = await this.#parts.root.say(mesh.OperateIntent, { ...said, by: 'operator' });
-    if (said.action === 'freeze' || said.action === 'thaw')
+  async #operate(request: Omit<mesh.Operate, 'by'>): Promise<Json> {
+    const done = await this.#parts.root.say(mesh.OperateIntent, { ...request, by: 'operator' });
+    if (request.action === 'freeze' || request.action === 'thaw')
       this.picture.frozen = this.frozenOf((done as { readonly frozen: readonly string[] }).frozen);
     return done;
   }
@@ -460,11 +460,11 @@ export class LiveMesh {
     checkArgument('mesh.traffic', 'count', count, is.integer(0));
     checkArgument('mesh.traffic', 'perSecond', perSecond, is.number(0));
     const { root, hosts } = this.#parts;
-    const room: TrafficRoom = (envelope, done) => {
+    const actor: TrafficActor = (envelope, done) => {
       const delivered = root.deliver(envelope, done);
       return delivered.ok ? null : delivered.refusal;
     };
-    return hosts.traffic(mix, count, perSecond, mix === 'answers' ? null : room);
+    return hosts.traffic(mix, count, perSecond, mix === 'answers' ? null : actor);
   }
 
   /** Agent counts, mode, frozen targets and running operations. */
@@ -497,7 +497,7 @@ export class LiveMesh {
   }
 
   /** One page of the conflict log. */
-  async conflicts(question: Omit<Extract<MeshQuestion, { ask: 'conflicts' }>, 'ask'>): Promise<ConflictPage> {
+  async conflicts(question: Omit<Extract<MeshQuery, { ask: 'conflicts' }>, 'ask'>): Promise<ConflictPage> {
     checkArgument('mesh.conflicts', 'question', question, is.object);
     return this.#ask({ ask: 'conflicts', ...question });
   }
@@ -517,11 +517,11 @@ export class LiveMesh {
   }
 
   /** Work in progress, longest-running first. */
-  async inHand(max: number): Promise<readonly InHand[]> {
+  async inHand(max: number): Promise<readonly WorkInProgress[]> {
     checkArgument('mesh.inHand', 'max', max, aNumber);
     const [rows, jobs] = [await this.#parts.hosts.inHand(max), await this.jobs(true, max)];
     const now = Date.now();
-    const running = jobs.flatMap(({ job, agent, text, at }): InHand[] =>
+    const running = jobs.flatMap(({ job, agent, text, at }): WorkInProgress[] =>
       agent === null ? [] : [{ agent, operation: `job/${job}`, text, waitingOn: 'its program', sinceMs: now - at }],
     );
     return [...running, ...rows].toSorted((a, b) => b.sinceMs - a.sinceMs).slice(0, max);
@@ -533,8 +533,8 @@ export class LiveMesh {
     const { counters } = this.#parts;
     this.#health = await serveHealth(
       port,
-      () => exposition(counters.read()),
-      () => readinessOf(this.sectors, this.alerts),
+      () => formatPrometheus(counters.read()),
+      () => meshReadiness(this.sectors, this.alerts),
     );
     return this.#health.address;
   }
@@ -588,7 +588,7 @@ export class LiveMesh {
     try {
       await this.#broadcaster.close();
     } catch (error) {
-      throw new StorageError(`cannot save the state of the mesh's agents: ${messageOf(error)}`, { cause: error });
+      throw new StorageError(`cannot save the state of the mesh's agents: ${errorMessage(error)}`, { cause: error });
     } finally {
       try {
         await root.close();
@@ -601,7 +601,7 @@ export class LiveMesh {
     }
   }
 
-  #ask<A>(question: MeshQuestion): Promise<A> {
+  #ask<A>(question: MeshQuery): Promise<A> {
     return this.#parts.root.ask(MESH, question) as Promise<A>;
   }
 }

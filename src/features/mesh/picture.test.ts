@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { mesh } from '../../core/contracts/index.ts';
-import { Places } from './core/index.ts';
-import { Picture } from './picture.ts';
+import { MeshPlacement } from './core/index.ts';
+import { MeshMonitor } from './picture.ts';
 
 const shape = { sectors: 1, clustersPerSector: 1, agentsPerCluster: 10 };
 
 test('an agent in conflict is counted, also where its standby was ready, and once where both are', () => {
-  const places = new Places({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: 'r', regions: ['r'], hosts: ['h'] });
-  const picture = new Picture(places);
+  const places = new MeshPlacement({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: 'r', regions: ['r'], hosts: ['h'] });
+  const picture = new MeshMonitor(places);
   const order = { operation: 'ask-1#0', epoch: 0, target: 100, window_ms: 50, sent: 0, verb: 'observe', payload: null } as const;
   const prepare = (runs: number[], standsFor?: number[]): void =>
     picture.sent(mesh.PrepareIntent, { ...order, weight: 0, tokens: 0, runs, ...(standsFor && { stands_for: standsFor }) });

@@ -3,18 +3,18 @@
  * (time to be ready), and for recent operations when agents were instructed ("told"), were ready and committed. T is an
  * operation's target time. All values are measured, and the mesh's actor does not use them for decisions.
  *
- * `Observed` wraps the mesh's actor and feeds its traffic to a `Picture` without changing it.
+ * `MonitoredActor` wraps the mesh's actor and feeds its traffic to a `MeshMonitor` without changing it.
  */
 import { mesh } from '../../core/contracts/index.ts';
 import { fromBase64 } from '../../core/kernel/index.ts';
-import type { Places } from './core/index.ts';
-import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../core/ports/index.ts';
+import type { MeshPlacement } from './core/index.ts';
+import type { Context, Draft, Effects, Actor, ActorInput, StoredRecord } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { QuantileSketch } from '../../core/structures/index.ts';
 import type { OperationEntry } from './kpis.ts';
 import type { RootCost } from './root-cost.ts';
 
-/** The agent states. `Picture.bytes` stores the index in the low three bits of a byte, and the impedance in the high five. */
+/** The agent states. `MeshMonitor.bytes` stores the index in the low three bits of a byte, and the impedance in the high five. */
 export const AGENT_STATES = ['ready', 'transit', 'conflict', 'frozen', 'lost', 'person'] as const;
 const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
 /** The step of that impedance encoding in natural logarithms: 22 % per step, from 1 ms to 0.5 s and above in 31 steps. */
@@ -27,7 +27,7 @@ const KEPT = 32;
 const DOTS = 48;
 const AGENTS_NAMED = 1_024;
 /** The most clusters listed in an operation's ledger entry. */
-const SHORT_MAX = 1_000;
+const CLUSTERS_LISTED_MAX = 1_000;
 /** The most late agents listed in that entry. More than this have a common cause, so none is listed. */
 const MISSED_MAX = 256;
 /** The histogram of commit times: 0.5 ms bins from 10 ms before T to 50 ms after it. The last bin holds everything later. */
@@ -79,7 +79,7 @@ export interface OperationPicture {
  * The running totals of an operation. They are updated incrementally, so that each commit is visited once and nothing needs
  * sorting.
  */
-interface Drawn extends Omit<OperationPicture, 'committed' | 'conflicts' | 'offUs' | 'classes' | 'target' | 'invited'> {
+interface OperationStats extends Omit<OperationPicture, 'committed' | 'conflicts' | 'offUs' | 'classes' | 'target' | 'invited'> {
   invited: number | null;
   target: number;
   told: number;
@@ -104,16 +104,16 @@ interface Drawn extends Omit<OperationPicture, 'committed' | 'conflicts' | 'offU
   isOpen: boolean;
 }
 
-const [TOLD, OUTSIDE, INSIDE] = [1, 2, 3];
+const [INSTRUCTED, OUTSIDE, INSIDE] = [1, 2, 3];
 
 /** Creates a sketch of durations in microseconds, up to 18 minutes and accurate to 0.8 %. */
 const microseconds = (): QuantileSketch => new QuantileSketch(6, 30);
 
-export class Picture {
+export class MeshMonitor {
   state: Uint8Array;
   impedanceMs: Float32Array;
-  readonly #places: Places;
-  readonly #operations = new Map<string, Drawn>();
+  readonly #places: MeshPlacement;
+  readonly #operations = new Map<string, OperationStats>();
   /** By agent: 1 if it is frozen. `LiveMesh` sets this after a freeze or thaw. */
   frozen: Uint8Array = new Uint8Array(0);
   /** The number of agent acknowledgements. `messages` counts all messages that the root received. */
@@ -122,7 +122,7 @@ export class Picture {
   /** Called when an agent has come back, or committed a broadcast late, so that missed broadcasts can be replayed. */
   onBack: () => void = () => {};
 
-  constructor(places: Places) {
+  constructor(places: MeshPlacement) {
     this.#places = places;
     this.state = new Uint8Array(0);
     this.impedanceMs = new Float32Array(0);
@@ -151,36 +151,36 @@ export class Picture {
   /** Returns each agent's state and impedance, packed into one byte. */
   bytes(): Uint8Array {
     return this.state.map((state, agent) => {
-      const shown = this.frozen[agent] === 1 && state !== LOST ? FROZEN : state;
-      return shown | (Math.min(31, Math.max(0, Math.round(Math.log(Math.max(1, this.impedanceMs[agent]!)) / STEP))) << 3);
+      const stats = this.frozen[agent] === 1 && state !== LOST ? FROZEN : state;
+      return stats | (Math.min(31, Math.max(0, Math.round(Math.log(Math.max(1, this.impedanceMs[agent]!)) / STEP))) << 3);
     });
   }
 
   get operations(): readonly OperationPicture[] {
-    return [...this.#operations.values()].toReversed().map(pictureOf);
+    return [...this.#operations.values()].toReversed().map(toOperationPicture);
   }
 
   operation(id: string): OperationPicture | null {
     const found = [...this.#operations.values()].findLast(({ operation }) => operation === id || operation.startsWith(`${id}#`));
-    return found === undefined ? null : pictureOf(found);
+    return found === undefined ? null : toOperationPicture(found);
   }
 
   sent(contract: Contract, data: unknown): void {
-    if (contract === mesh.PrepareIntent) this.#told(data as mesh.Prepare);
+    if (contract === mesh.PrepareIntent) this.#onPrepareSent(data as mesh.Prepare);
     else if (contract === mesh.RestoreIntent) this.#restored((data as mesh.Restore).agents);
     else if (contract === mesh.RetimeIntent) {
       const { operation, action, target } = data as mesh.Retime;
-      const shown = this.#operations.get(operation);
-      if (shown?.isOpen === true && action !== 'STAND_DOWN') {
-        shown.heldMs = Math.max(0, shown.heldMs - shown.prepared * (shown.target - target));
-        [shown.target, shown.isOpen] = [target, false];
+      const stats = this.#operations.get(operation);
+      if (stats?.isOpen === true && action !== 'STAND_DOWN') {
+        stats.heldMs = Math.max(0, stats.heldMs - stats.prepared * (stats.target - target));
+        [stats.target, stats.isOpen] = [target, false];
       }
-      if (shown !== undefined && action === 'SLIDE') shown.target = target;
+      if (stats !== undefined && action === 'SLIDE') stats.target = target;
     } else if (contract === mesh.ResultEvent) {
       const result = data as mesh.Result;
       for (const [n, phase] of result.phases.entries()) {
-        const shown = this.#operations.get(`${result.operation}#${n}`);
-        if (shown !== undefined) shown.invited = phase.invited;
+        const stats = this.#operations.get(`${result.operation}#${n}`);
+        if (stats !== undefined) stats.invited = phase.invited;
       }
     }
   }
@@ -200,7 +200,7 @@ export class Picture {
     for (const agent of agents) this.state[agent] = LOST;
   }
 
-  #told({
+  #onPrepareSent({
     operation,
     verb,
     payload,
@@ -212,9 +212,9 @@ export class Picture {
     timing,
   }: mesh.Prepare): void {
     const { classOf, agents } = this.#places.topology;
-    let shown = this.#operations.get(operation);
-    if (shown === undefined) {
-      shown = {
+    let stats = this.#operations.get(operation);
+    if (stats === undefined) {
+      stats = {
         operation,
         verb,
         text: typeof payload === 'object' && payload !== null && 'text' in payload ? String(payload.text) : '',
@@ -237,19 +237,19 @@ export class Picture {
         heldMs: 0,
         isOpen: timing === 'decided-open',
       };
-      this.#operations.set(operation, shown);
+      this.#operations.set(operation, stats);
       if (this.#operations.size > KEPT) this.#operations.delete(this.#operations.keys().next().value!);
     }
     for (let run = 0; run < runs.length; run += 2)
       for (let agent = runs[run]!; agent < runs[run]! + runs[run + 1]!; agent++) {
-        shown.told += 1;
+        stats.told += 1;
         if (standsFor !== undefined) continue;
         if (this.state[agent] !== LOST) this.state[agent] = TRANSIT;
-        if (shown.slots[agent] === 0) shown.slots[agent] = TOLD;
+        if (stats.slots[agent] === 0) stats.slots[agent] = INSTRUCTED;
         const agentClass = classOf[agent]!;
-        const told = (shown.toldOf[agentClass]! += 1);
+        const told = (stats.toldOf[agentClass]! += 1);
         // Sample every 199th agent, to spread the plotted ones over the class.
-        if (told % 199 === 1 && told / 199 < DOTS) shown.dots.set(agent, { agentClass, told: sent, ready: null });
+        if (told % 199 === 1 && told / 199 < DOTS) stats.dots.set(agent, { agentClass, told: sent, ready: null });
       }
   }
 
@@ -267,50 +267,50 @@ export class Picture {
   ): void {
     this.acknowledged += agents.length;
     const { classOf } = this.#places.topology;
-    const shown = this.#operations.get(operation);
+    const stats = this.#operations.get(operation);
     const isConflict = new Set(conflicts);
     for (let i = 0; i < agents.length; i++) {
       const agent = agents[i]!;
       const tookUs = Math.max(0, forward[i]! + wait[i]! + service[i]!);
       this.state[agent] = isConflict.has(i) ? CONFLICT : READY;
       this.impedanceMs[agent] = tookUs / 1_000;
-      if (shown === undefined) continue;
-      if (!isConflict.has(i)) shown.tookUs[classOf[agent]!]!.add(tookUs);
-      const dot = shown.dots.get(agent);
+      if (stats === undefined) continue;
+      if (!isConflict.has(i)) stats.tookUs[classOf[agent]!]!.add(tookUs);
+      const dot = stats.dots.get(agent);
       if (dot !== undefined) dot.ready = dot.told + tookUs / 1_000;
     }
-    if (shown === undefined) return;
-    shown.prepared += agents.length - conflicts.length;
-    shown.heldMs += (agents.length - conflicts.length) * Math.max(0, shown.target - now);
-    for (const i of conflicts) shown.conflicts.add(standsFor?.[i] ?? agents[i]!);
+    if (stats === undefined) return;
+    stats.prepared += agents.length - conflicts.length;
+    stats.heldMs += (agents.length - conflicts.length) * Math.max(0, stats.target - now);
+    for (const i of conflicts) stats.conflicts.add(standsFor?.[i] ?? agents[i]!);
   }
 
   #committed({ operation, agents, off_us: off, stands_for: standsFor }: mesh.Committed): void {
     this.acknowledged += agents.length;
-    const shown = this.#operations.get(operation);
-    if (shown === undefined) return;
+    const stats = this.#operations.get(operation);
+    if (stats === undefined) return;
     for (let i = 0; i < agents.length; i++) {
       const owner = standsFor?.[i] ?? agents[i]!;
-      if (shown.slots[owner]! > TOLD) continue;
-      shown.slots[owner] = OUTSIDE;
+      if (stats.slots[owner]! > INSTRUCTED) continue;
+      stats.slots[owner] = OUTSIDE;
       const offMs = off[i]! / 1_000;
-      shown.offUs.add(Math.max(0, off[i]!));
-      shown.arrival[Math.max(0, Math.min(BINS - 1, Math.floor((offMs - ARRIVAL.fromMs) / ARRIVAL.stepMs)))]! += 1;
-      if (shown.agents.length < AGENTS_NAMED) shown.agents.push(agents[i]!);
-      if (Math.abs(offMs) > shown.windowMs) continue;
-      shown.inWindow += 1;
-      shown.slots[owner] = INSIDE;
+      stats.offUs.add(Math.max(0, off[i]!));
+      stats.arrival[Math.max(0, Math.min(BINS - 1, Math.floor((offMs - ARRIVAL.fromMs) / ARRIVAL.stepMs)))]! += 1;
+      if (stats.agents.length < AGENTS_NAMED) stats.agents.push(agents[i]!);
+      if (Math.abs(offMs) > stats.windowMs) continue;
+      stats.inWindow += 1;
+      stats.slots[owner] = INSIDE;
     }
     // After the result or outside the window.
-    const isLate = shown.invited !== null || off.some((each) => each > 1_000 * shown.windowMs);
-    if (shown.verb === 'sync' && isLate) this.onBack();
+    const isLate = stats.invited !== null || off.some((each) => each > 1_000 * stats.windowMs);
+    if (stats.verb === 'sync' && isLate) this.onBack();
   }
 
   /**
    * Summarizes an operation for the ledger: the clusters and agents that missed the window, the number of conflicts, and the mean
    * time that prepared agents waited for T.
    */
-  summary(operation: string): Seen {
+  summary(operation: string): AgentSummary {
     const { clusterOf, clusters } = this.#places.topology;
     const [told, short] = [new Uint16Array(clusters), new Uint16Array(clusters)];
     const missed: number[] = [];
@@ -329,7 +329,7 @@ export class Picture {
     }
     const found = Array.from(short.keys()).filter((cluster) => short[cluster]! > 0);
     return {
-      clusters: found.slice(0, SHORT_MAX).map((cluster) => [cluster, told[cluster]!, told[cluster]! - short[cluster]!]),
+      clusters: found.slice(0, CLUSTERS_LISTED_MAX).map((cluster) => [cluster, told[cluster]!, told[cluster]! - short[cluster]!]),
       missed: missed.length > MISSED_MAX ? [] : missed,
       conflict,
       held: prepared === 0 ? 0 : Math.round(heldMs / prepared),
@@ -355,9 +355,9 @@ export class Picture {
   }
 }
 
-function pictureOf(drawn: Drawn): OperationPicture {
-  const { operation, verb, text, at, target, windowMs, told: all, prepared, conflicts, inWindow, arrival, agents } = drawn;
-  const { offUs, tookUs, toldOf, dots } = drawn;
+function toOperationPicture(stats: OperationStats): OperationPicture {
+  const { operation, verb, text, at, target, windowMs, told: all, prepared, conflicts, inWindow, arrival, agents } = stats;
+  const { offUs, tookUs, toldOf, dots } = stats;
   return {
     operation,
     verb,
@@ -365,8 +365,8 @@ function pictureOf(drawn: Drawn): OperationPicture {
     at,
     target,
     windowMs,
-    timed: drawn.timed !== false,
-    invited: drawn.invited ?? all,
+    timed: stats.timed !== false,
+    invited: stats.invited ?? all,
     told: all,
     prepared,
     conflicts: conflicts.size,
@@ -374,7 +374,7 @@ function pictureOf(drawn: Drawn): OperationPicture {
     arrival,
     agents,
     committed: offUs.count,
-    offUs: offUs.count === 0 ? null : { p50: share(offUs, 0.5), p99: share(offUs, 0.99), max: share(offUs, 1) },
+    offUs: offUs.count === 0 ? null : { p50: quantile(offUs, 0.5), p99: quantile(offUs, 0.99), max: quantile(offUs, 1) },
     classes: toldOf.flatMap((told, agentClass) => {
       if (told === 0) return [];
       const took = tookUs[agentClass]!;
@@ -383,7 +383,7 @@ function pictureOf(drawn: Drawn): OperationPicture {
         agentClass,
         told,
         ready: took.count,
-        tookMs: took.count === 0 ? null : { p50: share(took, 0.5) / 1_000, p95: share(took, 0.95) / 1_000 },
+        tookMs: took.count === 0 ? null : { p50: quantile(took, 0.5) / 1_000, p95: quantile(took, 0.95) / 1_000 },
         dots: own.map(([agent, dot]) => ({
           agent,
           toldMs: target - dot.told,
@@ -394,60 +394,60 @@ function pictureOf(drawn: Drawn): OperationPicture {
   };
 }
 
-function share(of: QuantileSketch, part: number): number {
+function quantile(of: QuantileSketch, part: number): number {
   return of.quantile(1_000_000 * part) ?? 0;
 }
 
 /** The fields of a ledger entry that need per-agent data. */
-type Seen = Pick<OperationEntry, 'clusters' | 'missed' | 'conflict' | 'held'>;
+type AgentSummary = Pick<OperationEntry, 'clusters' | 'missed' | 'conflict' | 'held'>;
 
 /**
  * Wraps the mesh's actor to observe its messages, and writes a ledger entry for each finished operation. It also consumes the
  * results that the actor sends to its own host.
  */
-export class Observed<Q, A> implements Room<RoomInput, Q, A> {
+export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
   readonly name: string;
   readonly recordVersion: number;
   readonly contracts: readonly Contract[];
-  readonly #room: Room<RoomInput, Q, A>;
+  readonly #actor: Actor<ActorInput, Q, A>;
   /** Operations whose T the caller chose, or that wait for a module. Their duration does not reflect the mesh's speed. */
-  readonly #given = new Set<string>();
-  readonly #picture: Picture;
+  readonly #callerTimed = new Set<string>();
+  readonly #picture: MeshMonitor;
   readonly #cost: RootCost;
 
-  constructor(room: Room<RoomInput, Q, A>, picture: Picture, cost: RootCost) {
-    this.#room = room;
+  constructor(actor: Actor<ActorInput, Q, A>, picture: MeshMonitor, cost: RootCost) {
+    this.#actor = actor;
     this.#picture = picture;
     this.#cost = cost;
-    this.name = room.name;
-    this.recordVersion = room.recordVersion;
-    this.contracts = [...room.contracts, mesh.ResultEvent];
+    this.name = actor.name;
+    this.recordVersion = actor.recordVersion;
+    this.contracts = [...actor.contracts, mesh.ResultEvent];
   }
 
   load(records: Iterable<StoredRecord>, now: number, out: Effects): void {
-    this.#room.load(records, now, out);
+    this.#actor.load(records, now, out);
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: Effects): void {
     if (input.kind === 'message') {
       const { type, data } = input.envelope;
       if (type === mesh.ResultEvent.type) return; // the caller gets the result from the stored record, once that is durable
       if (type === mesh.BeginIntent.type && ((data as mesh.Begin).target ?? (data as mesh.Begin).timing) !== undefined)
-        this.#given.add((data as mesh.Begin).operation);
+        this.#callerTimed.add((data as mesh.Begin).operation);
       this.#picture.received(type, data, context.now);
     }
-    this.#room.handle(input, context, {
+    this.#actor.handle(input, context, {
       ...out,
       send: <T>(draft: Draft<T>) => {
         this.#picture.sent(draft.contract, draft.data);
         if (draft.contract === mesh.InstructIntent || draft.contract === mesh.TurnIntent)
-          this.#cost.said(draft, input.kind === 'message');
+          this.#cost.recordSend(draft, input.kind === 'message');
         if (draft.contract === mesh.ResultEvent) {
           const result = draft.data as mesh.Result;
           const seen = this.#picture.summary(result.operation);
-          const given = this.#given.delete(result.operation);
-          const cost = { ...this.#cost.of(result.operation) };
-          out.audit({ kind: 'decision', body: { ...summaryOf(result, context.now), ...seen, cost, given } });
+          const given = this.#callerTimed.delete(result.operation);
+          const cost = { ...this.#cost.take(result.operation) };
+          out.audit({ kind: 'decision', body: { ...operationTotals(result, context.now), ...seen, cost, given } });
         }
         out.send(draft);
       },
@@ -455,15 +455,15 @@ export class Observed<Q, A> implements Room<RoomInput, Q, A> {
   }
 
   query(question: Q): A {
-    return this.#room.query(question);
+    return this.#actor.query(question);
   }
 }
 
 /** Builds the totals of an operation's ledger entry, from which the KPIs are computed. */
-function summaryOf(
+function operationTotals(
   { operation, status, took_ms: took, phases }: mesh.Result,
   at: number,
-): Omit<OperationEntry, keyof Seen | 'cost' | 'given'> {
+): Omit<OperationEntry, keyof AgentSummary | 'cost' | 'given'> {
   const sum = (of: (phase: mesh.Phase) => number): number => phases.reduce((total, phase) => total + of(phase), 0);
   return {
     operation,

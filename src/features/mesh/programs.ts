@@ -6,17 +6,17 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { work } from '../../core/contracts/index.ts';
-import { JOB_ACTIVITY, type JobPayload, type JobResult, TELL_ACTIVITY, type TellPayload } from './core/index.ts';
+import { JOB_ACTIVITY, type JobPayload, type JobResult, NOTIFY_ACTIVITY, type NotifyPayload } from './core/index.ts';
 import {
   type ActivitiesOptions,
   type ActivityFunction,
-  connectWarden,
+  connectSupervisor,
   detectSandbox,
   type Exec,
   fileBlobs,
   HaltRegister,
   ownIdentity,
-  type WardenClient,
+  type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
 import { agentActivity, childEnv, freePort, resolveAgent } from '../run/adapters/index.ts';
 import { LoopDetector } from '../../core/budget/index.ts';
@@ -24,12 +24,12 @@ import { StagedAgents } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { seeing } from '../run/adapters/sandbox-paths.ts';
+import { withSandboxPaths } from '../run/adapters/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** The number of successful jobs whose durations are kept, to estimate how long one takes. */
-const REMEMBERED = 100;
-const TELL_MS = 20_000;
+const DURATIONS_KEPT = 100;
+const NOTIFY_MS = 20_000;
 
 /** The program for each capability. */
 export type Programs = Readonly<Record<string, work.AgentSpec>>;
@@ -49,7 +49,7 @@ export interface ProgramsOptions {
   readonly scopesOf: (agent: number) => readonly string[];
 }
 
-interface Ended {
+interface JobEnd {
   readonly result: JobResult;
   /** True if the job could not start, or hit a limit shared with other jobs. That does not count as its own failure. */
   readonly isOthers: boolean;
@@ -58,7 +58,7 @@ interface Ended {
 export class MeshPrograms {
   readonly activities: ActivitiesOptions;
   readonly #options: ProgramsOptions;
-  #warden: Promise<WardenClient> | null = null;
+  #supervisor: Promise<SupervisorClient> | null = null;
   #staged: { readonly agents: StagedAgents; readonly register: HaltRegister } | null = null;
   readonly #durations: number[] = [];
   readonly #spending: Spending;
@@ -66,15 +66,15 @@ export class MeshPrograms {
   constructor(options: ProgramsOptions) {
     this.#options = options;
     const spending = (this.#spending = new Spending(Object.values(options.programs), options.limits));
-    const exec: Exec = async (argv, wish) => {
-      const accounts = [...(wish.accounts ?? []), spending.meter.account];
-      const result = await (await this.#connected()).exec(argv, wish.plumbing === true ? wish : { ...wish, accounts });
-      if (result.over !== undefined && result.retryable === true) spending.meter.gaveWay();
+    const exec: Exec = async (argv, execOptions) => {
+      const accounts = [...(execOptions.accounts ?? []), spending.meter.account];
+      const result = await (await this.#connected()).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+      if (result.over !== undefined && result.retryable === true) spending.meter.reduceConcurrency();
       return result;
     };
     this.activities = {
-      table: { [JOB_ACTIVITY]: this.#inTurn, [TELL_ACTIVITY]: this.#tell },
-      exec: seeing(exec, options.place, [join(options.home, 'mesh', 'jobs')], [options.home]),
+      table: { [JOB_ACTIVITY]: this.#runWhenAdmitted, [NOTIFY_ACTIVITY]: this.#notify },
+      exec: withSandboxPaths(exec, options.place, [join(options.home, 'mesh', 'jobs')], [options.home]),
       blobs: fileBlobs(join(options.home, 'mesh', 'blobs')),
       atOnce: {
         get [JOB_ACTIVITY]() {
@@ -90,7 +90,7 @@ export class MeshPrograms {
   }
 
   async close(): Promise<void> {
-    await (await this.#warden)?.close();
+    await (await this.#supervisor)?.close();
     this.#staged?.register.close();
   }
 
@@ -98,36 +98,36 @@ export class MeshPrograms {
    * Returns the process supervisor. It is started on first use, because most meshes run no program. A halted one starts nothing
    * more, so it is replaced.
    */
-  async #connected(): Promise<WardenClient> {
-    const present = this.#warden;
+  async #connected(): Promise<SupervisorClient> {
+    const present = this.#supervisor;
     const isHalted = (await present)?.halted;
     if (isHalted === false) return present!;
-    if (this.#warden === present) this.#warden = present === null ? this.#connect() : this.#replace(await present);
-    return this.#warden!;
+    if (this.#supervisor === present) this.#supervisor = present === null ? this.#connect() : this.#replace(await present);
+    return this.#supervisor!;
   }
 
-  async #replace(halted: WardenClient): Promise<WardenClient> {
+  async #replace(halted: SupervisorClient): Promise<SupervisorClient> {
     await halted.close();
     return this.#connect();
   }
 
-  #connect(): Promise<WardenClient> {
+  #connect(): Promise<SupervisorClient> {
     const { home } = this.#options;
     const record = join(home, 'mesh', 'processes.jsonl');
     const halt = { path: join(home, 'halt.db'), scopes: ['mesh'], who: 'warden mesh', process: ownIdentity(), record };
-    return connectWarden({ run: 'mesh', record, halt: { ...halt, answers: 'stop' } });
+    return connectSupervisor({ run: 'mesh', record, halt: { ...halt, answers: 'stop' } });
   }
 
   /** Runs a job once there is a free slot. After a halt is resumed, the number of slots is raised in stages. */
-  readonly #inTurn: ActivityFunction<JobPayload, JobResult> = async (payload, io) => {
+  readonly #runWhenAdmitted: ActivityFunction<JobPayload, JobResult> = async (payload, io) => {
     const began = performance.now();
-    const run = async (): Promise<Ended> => this.#run(payload, io);
-    const well = ({ result: { ok }, isOthers }: Ended): boolean | null => {
+    const run = async (): Promise<JobEnd> => this.#run(payload, io);
+    const recordOutcome = ({ result: { ok }, isOthers }: JobEnd): boolean | null => {
       if (ok) this.#durations.push(performance.now() - began);
-      if (this.#durations.length > REMEMBERED) this.#durations.shift();
+      if (this.#durations.length > DURATIONS_KEPT) this.#durations.shift();
       return isOthers ? null : ok;
     };
-    return (await this.#stages().turn(this.#options.scopesOf(payload.agent), io.signal, run, well)).result;
+    return (await this.#stages().runWhenAdmitted(this.#options.scopesOf(payload.agent), io.signal, run, recordOutcome)).result;
   };
 
   #stages(): StagedAgents {
@@ -146,37 +146,37 @@ export class MeshPrograms {
     return agents;
   }
 
-  readonly #run: ActivityFunction<JobPayload, Ended> = async ({ job, agent, capability, text }, io) => {
+  readonly #run: ActivityFunction<JobPayload, JobEnd> = async ({ job, agent, capability, text }, io) => {
     const { place, programs } = this.#options;
     const program = programs[capability];
-    const refused = (answer: string): Ended => ({ result: { ok: false, answer, cost: null }, isOthers: true });
+    const refused = (answer: string): JobEnd => ({ result: { ok: false, answer, cost: null }, isOthers: true });
     if (program === undefined) return refused(`this mesh was started without a program for ${capability}`);
     const workspace = this.directoryOf(job);
     await mkdir(workspace, { recursive: true });
-    const exec: Exec = (argv, wish) => io.exec(argv, { ...wish, cwd: place, label: `agent ${agent}, job ${job}` });
+    const exec: Exec = (argv, execOptions) => io.exec(argv, { ...execOptions, cwd: place, label: `agent ${agent}, job ${job}` });
     const sandbox = (await detectSandbox()).mode;
     // A title that equals the text is not repeated in the prompt.
     const task = { ...work.WITHOUT_GOAL, ...NO_TASK, id: `job-${job}`, title: text.trim(), text };
-    const given = { run: 'mesh', repository: place, task, fence: 1, workspace, failures: [], session: null, sandbox };
+    const payload = { run: 'mesh', repository: place, task, fence: 1, workspace, failures: [], session: null, sandbox };
     const done = await this.#spending.run(program.name, io.signal, (budget) =>
-      this.#agent({ ...given, agent: program, budget }, { ...io, exec }),
+      this.#agent({ ...payload, agent: program, budget }, { ...io, exec }),
     );
     if (typeof done === 'string') return refused(done);
     const { exitCode, ended, over, tail, cost } = done;
     const ok = ended === 'exit' && exitCode === 0;
-    const why = over !== undefined ? this.#spending.wordsOf(over) : ended === 'exit' ? `exited with code ${exitCode}` : ended;
+    const why = over !== undefined ? this.#spending.describeLimit(over) : ended === 'exit' ? `exited with code ${exitCode}` : ended;
     const isOthers = over !== undefined && over.scope !== 'attempt';
     return { result: { ok, answer: ok ? tail : `${why}: ${tail}`, cost }, isOthers };
   };
 
   /** Runs the user's notification command in a shell, with the mesh's environment and the question on stdin. */
-  readonly #tell: ActivityFunction<TellPayload, JobResult> = async ({ job, person, text }, io) => {
+  readonly #notify: ActivityFunction<NotifyPayload, JobResult> = async ({ job, person, text }, io) => {
     const { place, tell } = this.#options;
     if (tell === null) return { ok: true, answer: '', cost: null };
     const env: Record<string, string> = { SKEIN_PERSON: person, SKEIN_JOB: String(job) };
     for (const [name, value] of Object.entries(process.env)) if (value !== undefined) env[name] ??= value;
-    const wish = { cwd: place, env, stdin: text, timeoutMs: TELL_MS, keepBytes: 2_000, outputBytesMax: 1e6 } as const;
-    const done = await io.exec(['/bin/sh', '-c', tell], { ...wish, label: `notifying ${person} of job ${job}` });
+    const execOptions = { cwd: place, env, stdin: text, timeoutMs: NOTIFY_MS, keepBytes: 2_000, outputBytesMax: 1e6 } as const;
+    const done = await io.exec(['/bin/sh', '-c', tell], { ...execOptions, label: `notifying ${person} of job ${job}` });
     const ok = done.ended === 'exit' && done.exitCode === 0;
     const why = done.ended === 'exit' ? `the command exited with code ${done.exitCode}` : done.ended;
     return { ok, answer: ok ? '' : `${why}: ${done.stderr.toString().trim() || done.error}`, cost: null };
@@ -196,17 +196,17 @@ export class MeshPrograms {
 
 /** Parses `--agent CAPABILITY=AGENT` values such as `reasoning=claude`. The agents are the same as for `skein run`. */
 export function programsFor(
-  wishes: readonly string[],
+  agentArgs: readonly string[],
   passEnv: readonly string[],
   from: Parameters<typeof resolveAgent>[1],
 ): Outcome<Programs> {
   const programs: Record<string, work.AgentSpec> = {};
-  for (const wish of wishes) {
-    const [, capability, spec] = /^([a-z][\w-]*)=(.+)$/s.exec(wish) ?? [];
+  for (const agentArg of agentArgs) {
+    const [, capability, spec] = /^([a-z][\w-]*)=(.+)$/s.exec(agentArg) ?? [];
     if (capability === undefined || spec === undefined)
       return refuse(
         'usage',
-        `invalid --agent "${wish}": expected CAPABILITY=AGENT`,
+        `invalid --agent "${agentArg}": expected CAPABILITY=AGENT`,
         [],
         "skein mesh up --agent 'reasoning=./analyse.sh {task}'",
       );

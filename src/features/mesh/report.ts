@@ -46,14 +46,14 @@ export interface MeshReport {
   readonly load: number;
 }
 
-interface Places {
+interface MapLayout {
   readonly sectors: number;
   readonly agentsPerCluster: number;
   clustersOf(sector: number): readonly number[];
   members(cluster: number): readonly number[];
 }
 
-export function momentOf(name: string, bytes: Uint8Array, places: Places): Moment {
+export function buildMoment(name: string, bytes: Uint8Array, places: MapLayout): Moment {
   const sectors = Array.from({ length: places.sectors }, (_, sector) => places.clustersOf(sector));
   const clustersPerSector = Math.max(...sectors.map((clusters) => clusters.length));
   const { agentsPerCluster } = places;

@@ -32,7 +32,7 @@ function cpuUs(): number {
 export class RootCost {
   readonly #frame = new FrameBuilder(new WireTable([mesh.InstructIntent, mesh.TurnIntent]));
   readonly #ids = idSource('000000000001', 1);
-  readonly #said = new Map<string, number>();
+  readonly #sentBytes = new Map<string, number>();
   /** The planning time and sends since the last operation ended. */
   #plannedUs = 0;
   #sends = 0;
@@ -49,24 +49,24 @@ export class RootCost {
    * Counts the encoded size of a message as a host would send it: with a commit dependency and, if another message caused it, a
    * causation id.
    */
-  said({ contract, data, audience, subject }: Draft, isCaused: boolean): void {
+  recordSend({ contract, data, audience, subject }: Draft, isCaused: boolean): void {
     const { operation } = data as mesh.Instruct | mesh.Turn;
     const bare = { ...(data as object), ...('payload' in (data as object) ? { payload: null } : {}) };
     const empty = this.#frame.bytes;
     const id = this.#ids.next();
     const causation = isCaused ? id : null;
-    const spoken = { id, causation, source: `${audience}/mesh`, audience, subject, time: 0, dependsOn: 1 };
-    const added = this.#frame.add(makeEnvelope(contract, bare, spoken));
+    const metadata = { id, causation, source: `${audience}/mesh`, audience, subject, time: 0, dependsOn: 1 };
+    const added = this.#frame.add(makeEnvelope(contract, bare, metadata));
     assert(added === 'added', `what a root says goes into a frame: ${JSON.stringify(added)}`);
     const run = operation.split('#', 1)[0]!;
-    this.#said.set(run, (this.#said.get(run) ?? 0) + this.#frame.bytes - empty);
+    this.#sentBytes.set(run, (this.#sentBytes.get(run) ?? 0) + this.#frame.bytes - empty);
     this.#frame.clear();
   }
 
   /** Returns the cost of a finished operation, and resets the counters. */
-  of(operation: string): Cost {
-    const cost = { said: this.#said.get(operation) ?? 0, planned: Math.round(this.#plannedUs), sends: this.#sends };
-    this.#said.delete(operation);
+  take(operation: string): Cost {
+    const cost = { said: this.#sentBytes.get(operation) ?? 0, planned: Math.round(this.#plannedUs), sends: this.#sends };
+    this.#sentBytes.delete(operation);
     [this.#plannedUs, this.#sends] = [0, 0];
     return cost;
   }

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test, vi } from 'vitest';
-import { Sentences } from './sentences.ts';
+import { Conversation } from './sentences.ts';
 
 /** What changed the mesh, as `verb target`. */
 let done = [];
@@ -25,7 +25,7 @@ beforeEach(() => {
     finished: async () => {},
     operate: async ({ action, target }) => done.push(`${action} ${target}`),
   };
-  sentences = new Sentences(mesh, async ({ verb, target = 'mesh', plan }) => {
+  sentences = new Conversation(mesh, async ({ verb, target = 'mesh', plan }) => {
     const says = [{ text: `${verb} ${target}` }];
     if (agentsOf(target).length === 0) return { ok: false, says: [{ text: `${target} does not exist`, tone: 'alarm' }] };
     if (verb === 'status' && target === 'sector/7') {
@@ -49,10 +49,10 @@ test.each([
   ['thaw', 'yes, go on'],
   ['heal', 'yes, tell them again'],
   ['freeze', 'ok, freeze it'],
-])('a plan to %s is confirmed by "%s"', async (verb, text) => {
-  await say(`${verb} sector 3`);
+])('a plan to %s is confirmed by "%s"', async (command, text) => {
+  await say(`${command} sector 3`);
   await say(text);
-  expect(done).toEqual([`${verb} sector/3`]);
+  expect(done).toEqual([`${command} sector/3`]);
 });
 
 test.each(['ok, what is happening in sector 4?', 'no', "don't", 'yes, but tell me first', 'do it?'])(

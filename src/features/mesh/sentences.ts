@@ -2,14 +2,14 @@
  * Handles an operator's natural-language commands to a mesh, such as `skein mesh "heal sector 7"`. It answers questions, shows a
  * plan for every change, and runs the plan after a yes. It keeps the pending plan, and what "it" and "them" refer to.
  */
-import type { DeskAnswer, DeskRequest, Line } from './commands/types.ts';
+import type { MeshCommandReply, MeshCommandRequest, Line } from './commands/types.ts';
 import { slowestAgents, stuckAgents } from './commands/slow-agents.ts';
 import { refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
 import { type Call, checkCalls, isChange, type ReadCall } from './sentences/calls.ts';
 import { nearestCommands, parseSentence, type Reading } from './sentences/grammar.ts';
 import { inOrder, type Plan, Planner, type Run } from './sentences/plans.ts';
-import { NO_TOPIC, resolveTargets, type Topic, Unclear } from './sentences/references.ts';
+import { NO_TOPIC, resolveTargets, type Topic, UnclearSentenceError } from './sentences/references.ts';
 
 interface Pending {
   readonly steps: readonly Plan[];
@@ -27,7 +27,7 @@ const REMEMBERED_MS = 300_000;
 const DO_IT = 'skein mesh "do it"';
 const EXAMPLES = `skein mesh "what's happening in sector 7?", "what are they stuck on?", "heal sector 7", "do it"`;
 
-export class Sentences {
+export class Conversation {
   readonly #mesh: LiveMesh;
   readonly #run: Run;
   readonly #planner: Planner;
@@ -57,7 +57,7 @@ export class Sentences {
   }
 
   /** Handles one sentence. `tightens` is set for the web console, which may stop work but not lift a restriction. */
-  async say({ text = '', calls, reason = '', tightens = false }: Omit<DeskRequest, 'verb'>): Promise<DeskAnswer> {
+  async say({ text = '', calls, reason = '', tightens = false }: Omit<MeshCommandRequest, 'verb'>): Promise<MeshCommandReply> {
     const reading = calls === undefined ? parseSentence(text) : readCalls(calls, reason);
     // Sentences are interpreted one at a time, but a confirmed plan may run for minutes and must not hold up the next.
     const interpreted = this.#queue.then(() => this.#interpret(text, reading, tightens));
@@ -66,7 +66,7 @@ export class Sentences {
       const answer = await interpreted;
       return typeof answer === 'function' ? await answer() : answer;
     } catch (error) {
-      if (!(error instanceof Unclear)) throw error;
+      if (!(error instanceof UnclearSentenceError)) throw error;
       this.about([]);
       this.#pending = null;
       const nearest = nearestCommands(text);
@@ -75,23 +75,23 @@ export class Sentences {
   }
 
   /** Returns the answer, or the confirmed action. */
-  async #interpret(text: string, reading: Reading, tightens: boolean): Promise<DeskAnswer | (() => Promise<DeskAnswer>)> {
+  async #interpret(text: string, reading: Reading, tightens: boolean): Promise<MeshCommandReply | (() => Promise<MeshCommandReply>)> {
     const pending = this.#current;
     this.#pending = null; // only the next sentence can confirm a plan
     if (reading.kind === 'no') return { ok: true, says: [{ text: 'no action taken', tone: 'dim' }] };
     if (reading.kind === 'refused') {
       const shown = text.length > 80 ? `${text.slice(0, 80).toWellFormed()}...` : text;
-      throw new Unclear(`did not understand "${shown}"${reading.why === '' ? '' : `: ${reading.why}`}`);
+      throw new UnclearSentenceError(`did not understand "${shown}"${reading.why === '' ? '' : `: ${reading.why}`}`);
     }
     const speaker = tightens ? 'console' : 'terminal';
     const { calls } = reading;
     if (calls.length === 0 && pending === null) return refused('there is no pending action to confirm', EXAMPLES);
     const { answers, steps } = calls.length === 0 ? { answers: [], steps: pending!.steps } : await this.#prepare(calls);
     const suggested = this.#current;
-    const isConfirmed = reading.kind === 'yes' && pending?.seenIn === speaker && keyOf(steps) === keyOf(pending.steps);
+    const isConfirmed = reading.kind === 'yes' && pending?.seenIn === speaker && planKey(steps) === planKey(pending.steps);
     const runsNow = isConfirmed || steps.every(({ isEmpty }) => isEmpty === true);
     // A question in the sentence may have left a suggestion. Only one plan can wait for a yes, so only one is shown.
-    const isSuggesting = runsNow && suggested !== null && keyOf(suggested.steps) !== keyOf(steps);
+    const isSuggesting = runsNow && suggested !== null && planKey(suggested.steps) !== planKey(steps);
     const offer = isSuggesting ? answers.flatMap(({ says }) => says).findLast(isOffer) : undefined;
     const shown = answers.map((answer) => ({ ...answer, says: answer.says.filter((line) => line === offer || !isOffer(line)) }));
     this.#pending = offer === undefined ? null : { ...suggested!, seenIn: speaker };
@@ -108,8 +108,8 @@ export class Sentences {
   }
 
   /** Answers the questions that come before any change, and plans the rest. */
-  async #prepare(calls: readonly Call[]): Promise<{ readonly answers: DeskAnswer[]; readonly steps: readonly Plan[] }> {
-    const answers: DeskAnswer[] = [];
+  async #prepare(calls: readonly Call[]): Promise<{ readonly answers: MeshCommandReply[]; readonly steps: readonly Plan[] }> {
+    const answers: MeshCommandReply[] = [];
     const steps: Plan[] = [];
     for (const call of calls) {
       const topic = this.#topic.until > Date.now() ? this.#topic : NO_TOPIC;
@@ -122,9 +122,9 @@ export class Sentences {
       }
       const named = call.tool === 'recent' ? undefined : call.input.targets;
       // "What are they stuck on?" may be the first sentence, in which case it means all agents.
-      const isOfAll = named === undefined || (call.tool === 'stuck' && named[0] === 'them' && isBlank(topic));
-      const targets = isOfAll ? [] : resolveTargets(this.#mesh, topic, { targets: named });
-      const act = (): Promise<DeskAnswer> => this.#read(call, targets);
+      const isAboutAll = named === undefined || (call.tool === 'stuck' && named[0] === 'them' && isBlank(topic));
+      const targets = isAboutAll ? [] : resolveTargets(this.#mesh, topic, { targets: named });
+      const act = (): Promise<MeshCommandReply> => this.#read(call, targets);
       // A question about stuck agents is answered now, because it motivates the change before it. Any other runs after that
       // change.
       if (steps.length > 0 && call.tool !== 'stuck') {
@@ -135,13 +135,13 @@ export class Sentences {
       }
       const answer = await act();
       // oxlint-enable no-await-in-loop
-      if (!answer.ok) throw new Unclear(answer.says.findLast(({ tone }) => tone === 'alarm')!.text);
+      if (!answer.ok) throw new UnclearSentenceError(answer.says.findLast(({ tone }) => tone === 'alarm')!.text);
       answers.push(answer);
     }
     return { answers, steps };
   }
 
-  async #read(call: ReadCall, targets: readonly string[]): Promise<DeskAnswer> {
+  async #read(call: ReadCall, targets: readonly string[]): Promise<MeshCommandReply> {
     this.about(targets);
     switch (call.tool) {
       case 'status':
@@ -192,8 +192,8 @@ export class Sentences {
   }
 }
 
-function readCalls(given: readonly unknown[], reason: string): Reading {
-  const calls = Array.isArray(given) ? checkCalls(given) : 'its calls are not a list';
+function readCalls(modelCalls: readonly unknown[], reason: string): Reading {
+  const calls = Array.isArray(modelCalls) ? checkCalls(modelCalls) : 'its calls are not a list';
   if (typeof calls === 'string') return { kind: 'refused', why: `the model's answer was rejected: ${calls}` };
   if (calls.length > 0) return { kind: 'calls', calls };
   // The model's reply could falsely claim an action, so it is quoted and attributed to the model.
@@ -204,7 +204,7 @@ function isOffer({ text }: Line): boolean {
   return text.endsWith(DO_IT);
 }
 
-function keyOf(steps: readonly Plan[]): string {
+function planKey(steps: readonly Plan[]): string {
   return steps.map(({ key }) => key).join('');
 }
 

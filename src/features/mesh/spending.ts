@@ -6,8 +6,8 @@
 import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
 import { Meter } from '../run/adapters/index.ts';
-import { allot, type Attempted, type Spender, usedUp, wordsOfOver } from '../../core/budget/index.ts';
-import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
+import { allot, type TaskUsage, type Spender, findExhaustedLimit, formatExceededLimit } from '../../core/budget/index.ts';
+import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../platform/default-limits.ts';
 import type { Allowances } from '../../platform/types.ts';
 
 /** Limits for a mesh's programs. An omitted limit has the same default as in a run. */
@@ -21,23 +21,23 @@ export interface ProgramLimits {
 }
 
 /** The default concurrency limit. It is low because a model's client takes about 200 MB. */
-const AT_ONCE = 8;
+const DEFAULT_CONCURRENCY = 8;
 /** How often a waiting job checks for free budget or a free slot. */
-const LOOK_MS = 50;
+const POLL_MS = 50;
 /** The names used in the message about an exceeded limit. */
-const WORDS = { all: 'the mesh', again: 'skein mesh up' };
+const LIMIT_LABELS = { all: 'the mesh', again: 'skein mesh up' };
 
 export class Spending {
   readonly meter: Meter;
   readonly #limits: work.Limits;
   readonly #agents: work.AgentSpec[];
   /** The running jobs, and the finished ones that reported usage. */
-  #attempts: Attempted[] = [];
+  #attempts: TaskUsage[] = [];
   #used: Readonly<Record<string, work.Used>> = {};
 
-  constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NOTHING_SAID }: ProgramLimits) {
-    const { all, ...others } = changedAllowances(usualAllowances(costMax), allowances, costMax);
-    const places = agentsMax ?? AT_ONCE;
+  constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NO_ALLOWANCES }: ProgramLimits) {
+    const { all, ...others } = mergeAllowances(defaultAllowances(costMax), allowances, costMax);
+    const places = agentsMax ?? DEFAULT_CONCURRENCY;
     // Budget is reserved from the default cap as from an explicit one, so that concurrent programs cannot exceed it together.
     const money = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
     this.#limits = { agentsMax: places, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...money };
@@ -48,7 +48,7 @@ export class Spending {
 
   /** The current concurrency limit. It is lowered after a program was stopped to free resources for the others. */
   get places(): number {
-    return Math.min(this.#limits.agentsMax, this.meter.places);
+    return Math.min(this.#limits.agentsMax, this.meter.maxConcurrency);
   }
 
   /**
@@ -63,11 +63,11 @@ export class Spending {
     let allotted = this.#allot(agent);
     for (; allotted.kind === 'wait'; allotted = this.#allot(agent)) {
       // oxlint-disable-next-line no-await-in-loop -- one look after another
-      await after(LOOK_MS, undefined, { signal });
+      await after(POLL_MS, undefined, { signal });
     }
-    if (allotted.kind === 'over') return this.wordsOf(allotted.over);
+    if (allotted.kind === 'over') return this.describeLimit(allotted.over);
     const attempt = { agent, budget: allotted.budget, cost: null, endedAt: null, durationMs: null };
-    const running: Attempted = { state: 'working', attempts: [attempt] };
+    const running: TaskUsage = { state: 'working', attempts: [attempt] };
     this.#attempts.push(running);
     let result: work.AgentResult | null = null;
     try {
@@ -79,15 +79,15 @@ export class Spending {
   }
 
   /** Describes the limit that stopped a program. */
-  wordsOf(over: work.Over): string {
-    return wordsOfOver(over, 'mesh', WORDS);
+  describeLimit(over: work.Over): string {
+    return formatExceededLimit(over, 'mesh', LIMIT_LABELS);
   }
 
   #allot(agent: string): ReturnType<typeof allot> {
     const spent = Object.values(this.#used).reduce((all, { cost }) => all + cost, 0);
     const spec = { run: 'mesh', limits: this.#limits, agents: this.#agents };
     const spender: Spender = { spec, used: this.#used, spent };
-    const over = usedUp(spender, agent);
+    const over = findExhaustedLimit(spender, agent);
     if (over !== null) return { kind: 'over', over };
     const running = this.#attempts.filter(({ state }) => state === 'working');
     const own = running.filter(({ attempts }) => attempts[0]!.agent === agent).length;
@@ -95,8 +95,8 @@ export class Spending {
     return allot(spender, this.#attempts, agent, Math.max(1, this.#limits.agentsMax - running.length));
   }
 
-  #count(agent: string, { durationMs, ...said }: work.AgentResult): void {
-    const [cost, tokens] = [said.cost ?? 0, said.tokens ?? 0];
+  #count(agent: string, { durationMs, ...usage }: work.AgentResult): void {
+    const [cost, tokens] = [usage.cost ?? 0, usage.tokens ?? 0];
     if (cost + tokens === 0) return;
     this.#attempts.push({ state: 'landed', attempts: [{ agent, budget: null, cost, endedAt: performance.now(), durationMs }] });
     const before = this.#used[agent] ?? { cost: 0, tokens: 0 };

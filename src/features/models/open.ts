@@ -26,7 +26,7 @@ export interface ModelsOptions {
 }
 
 /** The state and counters of one model server. */
-export interface ModelServer extends inference.ServerPicture, Readonly<ModelTally> {
+export interface ModelServer extends inference.ServerSnapshot, Readonly<ModelTally> {
   /** Its host and port, and its path if another server shares them. */
   readonly server: string;
 }
@@ -50,7 +50,7 @@ export interface ModelServers {
 // The assumed prompt cache of each server: four million tokens, more than almost any has. On recorded traffic an overestimate
 // costs nothing, and an underestimate costs up to a third.
 const CACHE_BLOCKS = 32_768;
-const LOOK_MS = 5_000; // a server that fails three checks in a row is marked down
+const HEALTH_CHECK_MS = 5_000; // a server that fails three checks in a row is marked down
 const WAITING_MAX = 1_024; // more than the agents of one machine can send at once
 
 const aServer = is.rule('an http or https URL', (value) => {
@@ -81,27 +81,27 @@ const OPTIONS: OptionRules<ModelsOptions> = {
  */
 export async function openModels(options: ModelsOptions): Promise<ModelServers> {
   checkOptions<ModelsOptions>('openModels', options, OPTIONS);
-  const { atOnce, port, host, lookMs = LOOK_MS } = options;
+  const { atOnce, port, host, lookMs = HEALTH_CHECK_MS } = options;
   const servers = options.servers.map(withoutVersion);
-  const kv = kvOf(options);
+  const kv = resolveKvOptions(options);
   // Loaded on use, because every program that imports the package root loads this file.
-  const [{ blocksOf, Router }, { serveModels }] = await Promise.all([import('./core/index.ts'), import('./io/index.ts')]);
+  const [{ hashPromptBlocks, Router }, { serveModels }] = await Promise.all([import('./core/index.ts'), import('./io/index.ts')]);
   const routing = new Router<ModelCall>({ servers: servers.length, atOnce, cacheBlocks: CACHE_BLOCKS, waitingMax: WAITING_MAX });
-  const front = await serveModels({ servers, routing, blocksOf, metrics: new Metrics(), port, host, lookMs, kv });
+  const proxy = await serveModels({ servers, routing, blocksOf: hashPromptBlocks, metrics: new Metrics(), port, host, lookMs, kv });
   return {
-    address: front.address,
+    address: proxy.address,
     waiting: () => routing.waiting,
-    refused: () => front.refused(),
+    refused: () => proxy.refused(),
     servers: () => {
-      const picture = routing.picture(performance.now());
-      return front.names.map((server, i) => ({ server, ...picture[i]!, ...front.tallies[i]! }));
+      const snapshots = routing.snapshot(performance.now());
+      return proxy.names.map((server, i) => ({ server, ...snapshots[i]!, ...proxy.tallies[i]! }));
     },
-    drain: () => front.drain(),
-    close: () => front.close(),
+    drain: () => proxy.drain(),
+    close: () => proxy.close(),
   };
 }
 
-function kvOf({ servers, kvBudget, weights = {} }: ModelsOptions): KvOptions | null {
+function resolveKvOptions({ servers, kvBudget, weights = {} }: ModelsOptions): KvOptions | null {
   if (kvBudget === undefined) {
     checkArgument(
       'openModels',

@@ -2,14 +2,14 @@
 import { extname } from 'node:path';
 import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
 import { agentActivity, discardActivity, landActivity } from './adapters/index.ts';
-import { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './io/index.ts';
-import { transcribed } from './adapters/agents/transcript/recorder.ts';
+import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './io/index.ts';
+import { withTranscript } from './adapters/agents/transcript/recorder.ts';
 import { usingCheckout } from './adapters/repository/checkout-pool.ts';
 import { briefings } from './context/briefing.ts';
-import { describingChanges } from './context/landed-changes.ts';
+import { withChangeSummaries } from './context/landed-changes.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
-import { OWN_CODE, VERSION } from './adapters/sandbox-paths.ts';
+import { SKEIN_CODE_PATHS, VERSION } from './adapters/sandbox-paths.ts';
 import { groupingLandedChecks } from './verification/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
@@ -20,7 +20,7 @@ import { screenedTake } from './verification/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 import { programDirectories, relocating } from './goal-programs.ts';
 import { failureText } from './core/landing/failure-text.ts';
-import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
+import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './core/screening/hand-written.ts';
 import { agentScopes } from './core/held.ts';
 
 export type { WorkTable };
@@ -28,14 +28,14 @@ export type { WorkTable };
 /**
  * Creates the worker thread for the CPU-heavy functions in pure-functions.ts. That module has this file's extension, .ts or .js.
  */
-export function pureThread(): PureThread {
+export function createPureThread(): PureThread {
   return new PureThread(new URL(`./pure-functions${extname(import.meta.url)}`, import.meta.url));
 }
 
-export function workTable(options: WorkTableOptions): WorkTable {
-  const { places, pure, services, say, askMemory } = options;
+export function createWorkActivities(options: WorkTableOptions): WorkTable {
+  const { places, pure, services, say: emitNews, askMemory } = options;
   const { checks, baseline, check } = runChecks(options);
-  const named = confiner(options);
+  const confine = confiner(options);
   const workspace = preparedWorkspace(options);
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
@@ -46,28 +46,28 @@ export function workTable(options: WorkTableOptions): WorkTable {
       request.verb === 'propose' && typeof request['text'] === 'string' && mask(request['text']) !== request['text']
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
-  const agent = transcribed(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
+  const agent = withTranscript(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
   const take = resolutionTake(places, screenedTake(options));
   const derived = regenerating({ places, pure, checks, mask }, baseline);
-  const lookers = (repository: string): ProbeNeeds => ({
+  const probeNeeds = (repository: string): ProbeDependencies => ({
     checks: checks(repository),
     places,
     services: () => services().variables(),
     version: VERSION,
     handWritten: (paths, attributes) => {
-      const compiled = compiledAmong(paths);
-      const linguist = linguistOf(attributes);
+      const compiled = findCompiledOutput(paths);
+      const linguist = parseLinguistAttributes(attributes);
       return (path, head) => !compiled.has(path) && isHandWritten(path, head, linguist);
     },
     failureText: (violations) => failureText({ violations }),
-    onFinding: (probe, finding) => say({ kind: 'finding', probe, finding }),
-    onProgress: (probe, done, of) => say({ kind: 'progress', probe, done, of }),
+    onFinding: (probe, finding) => emitNews({ kind: 'finding', probe, finding }),
+    onProgress: (probe, done, of) => emitNews({ kind: 'progress', probe, done, of }),
   });
   /**
    * Sandboxes a program, and exposes what a goal's programs need even if it is in /tmp: their code, the output of probes, and
    * service sockets.
    */
-  const withGoals = (
+  const confineWithGoalAccess = (
     label: string,
     at: { run: string; repository: string },
     io: ActivityIo,
@@ -75,42 +75,42 @@ export function workTable(options: WorkTableOptions): WorkTable {
   ): ActivityIo => {
     const { directory } = services();
     const visible = [
-      ...OWN_CODE,
+      ...SKEIN_CODE_PATHS,
       ...programDirectories(argv),
-      sharedOf(places, at.run),
+      sharedDirectory(places, at.run),
       ...(directory === null ? [] : [directory]),
     ];
-    const confined = named(label, at.repository, io, visible);
+    const confined = confine(label, at.repository, io, visible);
     return { ...confined, exec: relocating(confined.exec) };
   };
   const table: WorkTable = {
     'work.baseline': (payload, io) =>
-      mergingBaseline(places, derived.baseline)(payload, named('baseline', payload.repository, io)),
-    'work.workspace': (payload, io) => workspace(payload, named(payload.task, payload.repository, io)),
+      mergingBaseline(places, derived.baseline)(payload, confine('baseline', payload.repository, io)),
+    'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
-      const scoped = within(agentScopes(payload.agent), io);
-      const confined = withGoals(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv);
+      const scoped = withHaltScopes(agentScopes(payload.agent), io);
+      const confined = confineWithGoalAccess(payload.task.id, payload, scoped, payload.agent.only === null ? [] : payload.agent.argv);
       return usingCheckout(payload.workspace, () => agent(payload, confined));
     },
     'work.take': (payload, io) =>
-      usingCheckout(payload.workspace, () => take(payload, named(payload.task, payload.repository, io))),
+      usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),
     'work.vet': (payload, io) =>
-      vetActivity(lookers(payload.repository))(payload, withGoals(payload.task.id, payload, io, payload.task.judge)),
+      vetActivity(probeNeeds(payload.repository))(payload, confineWithGoalAccess(payload.task.id, payload, io, payload.task.judge)),
     'work.probe': (payload, io) =>
-      probeActivity(lookers(payload.repository))(
+      probeActivity(probeNeeds(payload.repository))(
         payload,
-        withGoals(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
+        confineWithGoalAccess(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
-    'work.compose': (payload, io) => derived.compose(payload, named(payload.task, payload.repository, io)),
-    'work.check': (payload, io) => groupingLandedChecks(check)(payload, named(payload.task, payload.repository, io)),
-    'work.land': describingChanges(landActivity()),
+    'work.compose': (payload, io) => derived.compose(payload, confine(payload.task, payload.repository, io)),
+    'work.check': (payload, io) => groupingLandedChecks(check)(payload, confine(payload.task, payload.repository, io)),
+    'work.land': withChangeSummaries(landActivity()),
     'work.discard': discardActivity({ places }),
   };
   return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
 }
 
 /** Wraps `io` so that a halt of any of these scopes ends the processes that it starts. */
-function within(scopes: readonly string[], io: ActivityIo): ActivityIo {
+function withHaltScopes(scopes: readonly string[], io: ActivityIo): ActivityIo {
   return { ...io, exec: (argv, options) => io.exec(argv, { ...options, scopes }) };
 }

@@ -25,7 +25,7 @@ export interface RunCaller {
 
 export function readCaller(places: Places, run: string): RunCaller | null {
   try {
-    return JSON.parse(readFileSync(pathOf(places, run), 'utf8')) as RunCaller;
+    return JSON.parse(readFileSync(callerFile(places, run), 'utf8')) as RunCaller;
   } catch (error) {
     if (error instanceof SyntaxError || ['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code!)) return null;
     throw error;
@@ -33,7 +33,7 @@ export function readCaller(places: Places, run: string): RunCaller | null {
 }
 
 export function writeCaller(places: Places, run: string, caller: RunCaller): void {
-  writeAtomicSync(pathOf(places, run), JSON.stringify(caller), { flush: true });
+  writeAtomicSync(callerFile(places, run), JSON.stringify(caller), { flush: true });
 }
 
 export function noteCall(places: Places, run: string, message: string): void {
@@ -48,6 +48,6 @@ export function updateCaller(places: Places, run: string, change: Pick<RunCaller
   if (JSON.stringify(after) !== JSON.stringify(before)) writeCaller(places, run, after);
 }
 
-function pathOf(places: Places, run: string): string {
+function callerFile(places: Places, run: string): string {
   return join(places.runDirectory(run), 'caller.json');
 }

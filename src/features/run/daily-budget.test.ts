@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
-import { isFree, type MoneyOfDay, rememberSpent, shareOfDay, usedBy } from './daily-budget.ts';
+import { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, budgetUseByRun } from './daily-budget.ts';
 import type { RunView } from './types.ts';
 
 const HOUR = 3_600_000;
@@ -28,9 +28,9 @@ function view(costMax: number | null, ...attempts: readonly { cost: number; hour
   } as unknown as RunView;
 }
 
-async function share(run: string, amount: number | null, max: number, runs: Awaited<ReturnType<MoneyOfDay['runs']>> = []) {
+async function share(run: string, amount: number | null, max: number, runs: Awaited<ReturnType<DailyBudgetStore['runs']>> = []) {
   const wanted = { run, amount: amount === null ? null : amount * USD, least: 1 };
-  const got = await shareOfDay({ path, runs: async () => runs }, wanted, max * USD);
+  const got = await reserveDailyBudget({ path, runs: async () => runs }, wanted, max * USD);
   return got.ok ? got.value / USD : got.problem;
 }
 
@@ -112,5 +112,5 @@ it('stops counting a killed run without a time limit a day after its last attemp
     run: { spent: USD, endedAt: null, deadline: NO_TIME_LIMIT_MS, spec },
     tasks: [{ attempts: [{ cost: null, startedAt: 5 * HOUR, endedAt: null }] }],
   } as unknown as RunView;
-  expect([29, 31].map((hours) => usedBy(killed, false, hours * HOUR).spent)).toEqual([USD, 0]);
+  expect([29, 31].map((hours) => budgetUseByRun(killed, false, hours * HOUR).spent)).toEqual([USD, 0]);
 });

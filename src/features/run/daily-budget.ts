@@ -20,7 +20,7 @@ const STARTING_MS = 10 * 60_000; // a reservation expires if its run has written
 const KEY = 'day';
 
 /** A run's use of the budget, in micro-USD. */
-interface Used {
+interface BudgetUse {
   readonly spent: number;
   /** The amount that is reserved but not spent yet, which is 0 once the run has ended. */
   readonly open: number;
@@ -33,15 +33,15 @@ interface Used {
   readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
 }
 /** The stored state: budget use by run. */
-type Book = Readonly<Record<string, Used>>;
+type BudgetState = Readonly<Record<string, BudgetUse>>;
 
-export interface MoneyOfDay {
+export interface DailyBudgetStore {
   readonly path: string;
   /** Lists every run that has records. */
   readonly runs: () => Promise<readonly { readonly run: string; readonly view: RunView; readonly isLive: boolean }[]>;
 }
 
-export interface Wanted {
+export interface BudgetRequest {
   readonly run: string;
   /** The amount to reserve, or null for all that is left. */
   readonly amount: number | null;
@@ -50,33 +50,33 @@ export interface Wanted {
 }
 
 /** Reserves a share of the daily budget `max` and returns it, or returns a refusal if too little is left. */
-export async function shareOfDay(
-  { path, runs }: MoneyOfDay,
-  { run, amount, least }: Wanted,
+export async function reserveDailyBudget(
+  { path, runs }: DailyBudgetStore,
+  { run, amount, least }: BudgetRequest,
   max: number,
 ): Promise<Outcome<number>> {
-  return withBook<Outcome<number>>(path, async (before) => {
+  return updateBudgetState<Outcome<number>>(path, async (before) => {
     const now = Date.now();
-    const book = { ...withoutOld(before, now) };
+    const state = { ...withoutExpired(before, now) };
     let sittings = 0;
     for (const { run: other, view, isLive } of await runs()) {
       const { taken, open = 0 } = before[other] ?? {};
       const isResuming = taken?.sittings === view.run.sittings && taken.at > now - STARTING_MS && isAlive(taken.by);
-      book[other] = { ...usedBy(view, isLive, now), ...(isResuming ? { open, taken } : {}) };
+      state[other] = { ...budgetUseByRun(view, isLive, now), ...(isResuming ? { open, taken } : {}) };
       if (other === run) sittings = view.run.sittings;
     }
-    const own = { at: now, ...book[run], spent: book[run]?.spent ?? 0, open: 0 };
-    const used = Object.entries({ ...book, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
+    const own = { at: now, ...state[run], spent: state[run]?.spent ?? 0, open: 0 };
+    const used = Object.entries({ ...state, [run]: own }).filter(([, { spent, open }]) => spent + open > 0);
     const left = max - used.reduce((sum, [, { spent, open }]) => sum + spent + open, 0);
     if (left < Math.max(1, least)) {
       const details = used.map(([each, { spent, open }]) => {
-        const may = open > 0 ? `, and has reserved ${usd(open)} more` : '';
-        return `run ${each} has spent ${usd(spent)}${may}`;
+        const reservedNote = open > 0 ? `, and has reserved ${usd(open)} more` : '';
+        return `run ${each} has spent ${usd(spent)}${reservedNote}`;
       });
-      const free = new Date(Math.min(...used.map(([, { at }]) => at)) + DAY_MS);
+      const releasedAt = new Date(Math.min(...used.map(([, { at }]) => at)) + DAY_MS);
       const rest = left <= 0 ? 'is spent or reserved' : `has ${usd(left)} left, too little for one attempt`;
       const what = `the daily budget of ${usd(max)} ${rest}`;
-      const time = `${String(free.getHours()).padStart(2, '0')}:${String(free.getMinutes()).padStart(2, '0')}`;
+      const time = `${String(releasedAt.getHours()).padStart(2, '0')}:${String(releasedAt.getMinutes()).padStart(2, '0')}`;
       return [
         null,
         refuse(
@@ -89,7 +89,7 @@ export async function shareOfDay(
     }
     const share = Math.min(amount ?? left, left);
     return [
-      { ...book, [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
+      { ...state, [run]: { ...own, open: share, taken: { sittings, by: ownIdentity(), at: now } } },
       { ok: true, value: share },
     ];
   }).catch((error: unknown) => {
@@ -103,11 +103,11 @@ export async function shareOfDay(
  * reused, and counts for 24 hours after the run's last activity.
  */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
-  const used = usedBy(view, false, Date.now());
+  const used = budgetUseByRun(view, false, Date.now());
   if (used.spent === 0) return;
   const at = lastActive(view, Date.now());
-  await withBook(path, (book) => {
-    const { [run]: _, ...others } = withoutOld(book, Date.now());
+  await updateBudgetState(path, (state) => {
+    const { [run]: _, ...others } = withoutExpired(state, Date.now());
     return [{ ...others, [`${run} of ${new Date(at).toISOString()}, dropped,`]: { ...used, at } }, undefined];
   });
 }
@@ -116,19 +116,19 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
  * Records spending for work that has no run records. The reservation `open` gets its own entry, which expires soon if the process
  * is killed.
  */
-export async function recordUnrecorded(path: string, name: string, spent: number, open: number): Promise<void> {
-  await withBook(path, (book) => {
+export async function recordStandaloneSpending(path: string, name: string, spent: number, open: number): Promise<void> {
+  await updateBudgetState(path, (state) => {
     const at = Date.now();
-    return [{ ...withoutOld(book, at), [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } }, undefined];
+    return [{ ...withoutExpired(state, at), [name]: { spent: 0, open, at }, [`${name}, so far,`]: { spent, open: 0, at } }, undefined];
   });
 }
 
-function withoutOld(book: Book, now: Millis): Book {
-  const counts = ({ spent, at }: Used): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
-  return Object.fromEntries(Object.entries(book).filter(([, used]) => counts(used)));
+function withoutExpired(state: BudgetState, now: Millis): BudgetState {
+  const counts = ({ spent, at }: BudgetUse): boolean => at > now - (spent > 0 ? DAY_MS : STARTING_MS);
+  return Object.fromEntries(Object.entries(state).filter(([, used]) => counts(used)));
 }
 
-export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
+export function budgetUseByRun(view: RunView, isLive: boolean, now: Millis): BudgetUse {
   const { run, tasks } = view;
   const since = now - DAY_MS;
   const paid = tasks.flatMap(({ attempts }) => attempts).filter(({ cost }) => cost !== null && cost > 0);
@@ -138,10 +138,10 @@ export function usedBy(view: RunView, isLive: boolean, now: Millis): Used {
   const recent = [...dated, { cost: rest, at: lastActive(view, now) }].filter(({ cost, at }) => cost > 0 && at > since);
   const { agents, reviewer, limits } = run.spec;
   const { costMax, all } = limits;
-  const pays = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
+  const maySpend = isLive && !isFree(reviewer === undefined ? agents : [...agents, reviewer]);
   return {
     spent: recent.reduce((sum, { cost }) => sum + cost, 0),
-    open: pays ? Math.max(0, (costMax ?? all?.cost ?? 0) - spentBy(view)) : 0,
+    open: maySpend ? Math.max(0, (costMax ?? all?.cost ?? 0) - spentBy(view)) : 0,
     at: recent.reduce((first, { at }) => Math.min(first, at), now),
   };
 }
@@ -180,22 +180,22 @@ const usd = (micros: number): string => `${(micros / 1e6).toFixed(2)} USD`;
  * Updates the stored state by compare-and-swap, and retries if another process changed it first. `change` returns the new state,
  * or null to leave it, and a result.
  */
-async function withBook<T>(
+async function updateBudgetState<T>(
   path: string,
-  change: (book: Book) => readonly [Book | null, T] | Promise<readonly [Book | null, T]>,
+  change: (state: BudgetState) => readonly [BudgetState | null, T] | Promise<readonly [BudgetState | null, T]>,
 ): Promise<T> {
   mkdirSync(dirname(path), { recursive: true });
-  const register = new SqliteRegister({ path, realm: 'default' });
+  const store = new SqliteRegister({ path, realm: 'default' });
   try {
     for (;;) {
       // oxlint-disable no-await-in-loop -- each try depends on what the last one found
       const entry = await new Promise<Registered | null>((resolve, reject) =>
-        register.read(KEY, (error, found) => (error === null ? resolve(found) : reject(error))),
+        store.read(KEY, (error, found) => (error === null ? resolve(found) : reject(error))),
       );
-      const [book, answer] = await change(entry === null ? {} : (JSON.parse(entry.value) as Book));
-      if (book === null) return answer;
+      const [state, answer] = await change(entry === null ? {} : (JSON.parse(entry.value) as BudgetState));
+      if (state === null) return answer;
       const isDone = await new Promise<boolean>((resolve, reject) =>
-        register.swap(KEY, entry?.revision ?? 0, JSON.stringify(book), (error, swapped) =>
+        store.swap(KEY, entry?.revision ?? 0, JSON.stringify(state), (error, swapped) =>
           error === null ? resolve(swapped!.ok) : reject(error),
         ),
       );
@@ -203,6 +203,6 @@ async function withBook<T>(
       if (isDone) return answer;
     }
   } finally {
-    register.close();
+    store.close();
   }
 }

@@ -9,8 +9,8 @@ const FREE_INODES_MIN = 50_000; // enough for a few clones of a large repository
 const FILES_COUNTED_MAX = 200_000; // keeps `skein status` fast; a larger directory has an unknown size
 
 /** Returns a problem if there is too little disk space to start a run, and otherwise null. */
-export async function roomOnDisk(repository: string): Promise<Problem | null> {
-  for (const directory of [repository, await nearest(cloneHome())]) {
+export async function diskSpaceProblem(repository: string): Promise<Problem | null> {
+  for (const directory of [repository, await nearestExistingDirectory(cloneHome())]) {
     const fs = await statfs(directory);
     const free = fs.bavail * fs.bsize;
     const next = 'free some space, or set SKEIN_CACHE to a directory on a larger disk; `skein runs prune` removes old runs';
@@ -29,13 +29,13 @@ export async function roomOnDisk(repository: string): Promise<Problem | null> {
 }
 
 /** Returns the free bytes on the file system where this directory is or would be created. */
-export async function freeAt(directory: string): Promise<number> {
-  const fs = await statfs(await nearest(directory));
+export async function freeBytesAt(directory: string): Promise<number> {
+  const fs = await statfs(await nearestExistingDirectory(directory));
   return fs.bavail * fs.bsize;
 }
 
 /** Returns the total bytes under a directory, or null if it has too many files or cannot be read. */
-export async function sizeOf(directory: string): Promise<number | null> {
+export async function directorySize(directory: string): Promise<number | null> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true }).catch((error: NodeJS.ErrnoException) =>
     error.code === 'ENOENT' ? [] : null,
   );
@@ -47,7 +47,7 @@ export async function sizeOf(directory: string): Promise<number | null> {
   return bytes;
 }
 
-async function nearest(directory: string): Promise<string> {
+async function nearestExistingDirectory(directory: string): Promise<string> {
   let at = directory;
   while ((await stat(at).catch(() => null)) === null) at = join(at, '..');
   return at;

@@ -3,7 +3,7 @@ import type { work } from '../../core/contracts/index.ts';
 import type { RunView } from './types.ts';
 
 /** Yields the name and value of each metric. */
-export function* gaugesOf({ run, tasks }: RunView): Generator<readonly [name: string, value: number]> {
+export function* runGauges({ run, tasks }: RunView): Generator<readonly [name: string, value: number]> {
   const states = new Map<work.TaskState, number>();
   for (const { state } of tasks) states.set(state, (states.get(state) ?? 0) + 1);
   for (const [state, count] of states) yield [`skein_run_tasks{state="${state}"}`, count];

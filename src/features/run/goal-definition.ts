@@ -5,7 +5,7 @@
 import { InvalidOptionError } from '../../core/kernel/errors.ts';
 import { inspect } from 'node:util';
 import { work } from '../../core/contracts/index.ts';
-import { checking } from '../../core/protocol/schema.ts';
+import { validatorLibrary } from '../../core/protocol/schema.ts';
 import type { Goal, GoalDefinition, GoalPlan, GoalScene } from './goal-types.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -36,29 +36,29 @@ export function defineGoal(definition: GoalDefinition): Goal {
  */
 export function goalFrom(value: unknown): Goal {
   if (!isObject(value))
-    throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${shown(value)}`);
+    throw new InvalidOptionError(`a goal must be an object with name, description and plan, not ${formatValue(value)}`);
   const { name, plan } = value;
-  const says = value.description ?? value.says;
+  const description = value.description ?? value.says;
   const unasked = value.runByDefault ?? value.unasked ?? false;
   if (typeof name !== 'string' || !NAME.test(name))
-    throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${shown(name)}`);
-  if (typeof says !== 'string' || says === '' || says.length > DESCRIPTION_MAX)
+    throw new InvalidOptionError(`a goal's name must be 1 to 64 letters, digits, ".", "_" or "-", not ${formatValue(name)}`);
+  if (typeof description !== 'string' || description === '' || description.length > DESCRIPTION_MAX)
     throw new InvalidOptionError(
-      `goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${shown(says)}`,
+      `goal ${name}: description must be a string of 1 to ${DESCRIPTION_MAX} characters, not ${formatValue(description)}`,
     );
   if (typeof unasked !== 'boolean')
-    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${shown(unasked)}`);
-  if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${shown(plan)}`);
+    throw new InvalidOptionError(`goal ${name}: runByDefault must be a boolean, not ${formatValue(unasked)}`);
+  if (typeof plan !== 'function') throw new InvalidOptionError(`goal ${name}: plan must be a function, not ${formatValue(plan)}`);
   return {
     name,
-    says,
+    says: description,
     unasked,
     async plan(scene) {
       const programs: unknown = await plan.call(value, scene);
       const unknown = Object.keys(isObject(programs) ? programs : {}).find((key) => !LISTS.includes(key));
       if (unknown !== undefined)
         throw new InvalidOptionError(`plan() returned the unknown field "${unknown}" (known: ${LISTS.join(', ')})`);
-      return planFrom(programs, { name, says }, scene.argument);
+      return planFrom(programs, { name, says: description }, scene.argument);
     },
   };
 }
@@ -66,20 +66,20 @@ export function goalFrom(value: unknown): Goal {
 /** Returns a validated copy of what `plan()` returned, with defaults. Throws a TypeError that names the invalid field. */
 export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argument: GoalScene['argument']): GoalPlan {
   if (!isObject(value))
-    throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${shown(value)}`);
-  const { name, says } = goal;
+    throw new InvalidOptionError(`plan() must return an object such as { probes, agents }, not ${formatValue(value)}`);
+  const { name, says: description } = goal;
   return {
-    probes: specs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
+    probes: readSpecs<work.ProbeSpec>(value, 'probes', work.ProbeSpec, () => ({
       name,
       goal: name,
-      says,
+      says: description,
       argument,
       timeout: TIMEOUT_MS,
       when: 'first',
       sandboxed: false,
       keeps: false,
     })),
-    agents: specs<work.AgentSpec>(value, 'agents', work.AgentSpec, () => ({
+    agents: readSpecs<work.AgentSpec>(value, 'agents', work.AgentSpec, () => ({
       kind: 'shell',
       resume: [],
       usage: 'none',
@@ -89,25 +89,25 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
       network: false,
       only: name,
     })),
-    checks: specs<work.CheckSpec>(value, 'checks', work.CheckSpec, ({ command }) => ({
+    checks: readSpecs<work.CheckSpec>(value, 'checks', work.CheckSpec, ({ command }) => ({
       name: command,
       directory: '',
       kind: 'build',
       timeout: TIMEOUT_MS,
       source: `goal ${name}`,
     })),
-    services: specs<work.ServiceSpec>(value, 'services', work.ServiceSpec, () => ({})),
-    notes: listOf(value, 'notes').map((note, index) => {
-      if (typeof note !== 'string') throw new InvalidOptionError(`notes[${index}] must be a string, not ${shown(note)}`);
+    services: readSpecs<work.ServiceSpec>(value, 'services', work.ServiceSpec, () => ({})),
+    notes: readArrayField(value, 'notes').map((note, index) => {
+      if (typeof note !== 'string') throw new InvalidOptionError(`notes[${index}] must be a string, not ${formatValue(note)}`);
       return note;
     }),
   };
 }
 
-function specs<T>(plan: Fields, list: string, schema: { readonly properties: object }, defaults: (given: Fields) => Fields): T[] {
-  return listOf(plan, list).map((given, index) => {
+function readSpecs<T>(plan: Fields, list: string, schema: { readonly properties: object }, defaults: (given: Fields) => Fields): T[] {
+  return readArrayField(plan, list).map((given, index) => {
     const at = `${list}[${index}]`;
-    if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${shown(given)}`);
+    if (!isObject(given)) throw new InvalidOptionError(`${at} must be an object, not ${formatValue(given)}`);
     const unknown = Object.keys(given).find((key) => !Object.hasOwn(schema.properties, key));
     if (unknown !== undefined)
       throw new InvalidOptionError(
@@ -115,15 +115,15 @@ function specs<T>(plan: Fields, list: string, schema: { readonly properties: obj
       );
     const fields = [...Object.entries(defaults(given)), ...Object.entries(given)].filter(([, field]) => field !== undefined);
     const spec = Object.fromEntries(fields);
-    const [error] = checking().Errors(schema, spec)[1];
+    const [error] = validatorLibrary().Errors(schema, spec)[1];
     if (error !== undefined) throw new InvalidOptionError(`${at}${error.instancePath.replaceAll('/', '.')} ${error.message}`);
     return structuredClone(spec) as T;
   });
 }
 
-function listOf(plan: Fields, list: string): unknown[] {
+function readArrayField(plan: Fields, list: string): unknown[] {
   const value = plan[list] ?? [];
-  if (!Array.isArray(value)) throw new InvalidOptionError(`${list} must be an array, not ${shown(value)}`);
+  if (!Array.isArray(value)) throw new InvalidOptionError(`${list} must be an array, not ${formatValue(value)}`);
   return Array.from(value as unknown[]); // turns holes into undefined
 }
 
@@ -132,10 +132,10 @@ export function isObject(value: unknown): value is Fields {
 }
 
 /** Returns the message of any value that user code threw. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : shown(error);
+export function errorMessage(error: unknown): string {
+  return error instanceof Error ? error.message : formatValue(error);
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   return inspect(value, { depth: 0, breakLength: Infinity, maxArrayLength: 3, maxStringLength: 80 });
 }

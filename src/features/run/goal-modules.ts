@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { goalFrom, isObject, messageOf } from './goal-definition.ts';
+import { goalFrom, isObject, errorMessage } from './goal-definition.ts';
 import type { Goal, GoalPack } from './goal-types.ts';
 import type { RunRequest } from './types.ts';
 
@@ -87,8 +87,8 @@ function locatePackage(name: string, repository: string): Outcome<string> | null
     const url = import.meta.resolve(name);
     return url.startsWith('file:') ? { ok: true, value: url } : null;
   } catch (error) {
-    if (codeOf(error) === 'ERR_MODULE_NOT_FOUND') return null;
-    return refuse('missing', `cannot resolve the goal package ${name}`, [messageOf(error)], 'name a module that it exports');
+    if (errorCode(error) === 'ERR_MODULE_NOT_FOUND') return null;
+    return refuse('missing', `cannot resolve the goal package ${name}`, [errorMessage(error)], 'name a module that it exports');
   } finally {
     hooks.deregister();
   }
@@ -97,24 +97,24 @@ function locatePackage(name: string, repository: string): Outcome<string> | null
 async function load(url: string, source: string, timeoutMs: number): Promise<Outcome<readonly Goal[]>> {
   let module: Readonly<Record<string, unknown>>;
   try {
-    module = await within(timeoutMs, 'the import', import(url) as Promise<Record<string, unknown>>);
+    module = await withTimeout(timeoutMs, 'the import', import(url) as Promise<Record<string, unknown>>);
   } catch (error) {
     const next =
-      codeOf(error) === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING'
+      errorCode(error) === 'ERR_UNSUPPORTED_NODE_MODULES_TYPE_STRIPPING'
         ? 'publish the package as JavaScript: Node does not run TypeScript under node_modules'
         : 'fix the module; nothing was started';
-    return refuse('missing', `cannot load the goal module ${source}`, messageOf(error).split('\n'), next);
+    return refuse('missing', `cannot load the goal module ${source}`, errorMessage(error).split('\n'), next);
   }
   try {
     const goals = goalsIn(module).map((goal): Goal => ({
       ...goal,
-      plan: (scene) => within(timeoutMs, 'plan()', goal.plan(scene)),
+      plan: (scene) => withTimeout(timeoutMs, 'plan()', goal.plan(scene)),
     }));
-    const twice = goals.find((goal, index) => goals.findIndex(({ name }) => name === goal.name) < index);
-    if (twice !== undefined) throw new TypeError(`two of its goals are named ${twice.name}`);
+    const duplicate = goals.find((goal, index) => goals.findIndex(({ name }) => name === goal.name) < index);
+    if (duplicate !== undefined) throw new TypeError(`two of its goals are named ${duplicate.name}`);
     return { ok: true, value: goals };
   } catch (error) {
-    return refuse('missing', `${source} is not a valid goal module: ${messageOf(error)}`, [], GUIDE);
+    return refuse('missing', `${source} is not a valid goal module: ${errorMessage(error)}`, [], GUIDE);
   }
 }
 
@@ -139,12 +139,12 @@ function select(goals: readonly Goal[], source: string, name: string | undefined
 }
 
 /** Adds a timeout to a promise. Without the timer, a promise that never settles would let the process exit silently. */
-function within<T>(ms: number, what: string, promise: Promise<T>): Promise<T> {
+function withTimeout<T>(ms: number, what: string, promise: Promise<T>): Promise<T> {
   const { promise: late, reject } = Promise.withResolvers<never>();
   const timer = setTimeout(() => reject(new Error(`${what} did not finish within ${ms / 1000} s`)), ms);
   return Promise.race([promise, late]).finally(() => clearTimeout(timer));
 }
 
-function codeOf(error: unknown): unknown {
+function errorCode(error: unknown): unknown {
   return isObject(error) ? error.code : undefined;
 }

@@ -6,7 +6,7 @@ import { existsSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, extname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { OWN_CODE, seeing } from './adapters/sandbox-paths.ts';
+import { SKEIN_CODE_PATHS, withSandboxPaths } from './adapters/sandbox-paths.ts';
 import type { Exec } from '../../runtime/embedded/exec.ts';
 import { realPath } from '../../runtime/embedded/paths.ts';
 import type { Places } from '../../runtime/embedded/places.ts';
@@ -15,7 +15,7 @@ import type { Places } from '../../runtime/embedded/places.ts';
  * Matches the paths under which runs stored by version 0.1.0 name the built-in programs: `dist/apps/delegation/<x>.js` or
  * `apps/delegation/<x>.ts`.
  */
-const RELEASED = /^(\/.*?)\/(?:dist\/)?apps\/delegation\/((?:codemod|health|lint|mutants|types)\/[\w-]+)\.[jt]s$/;
+const LEGACY_PROGRAM_PATH = /^(\/.*?)\/(?:dist\/)?apps\/delegation\/((?:codemod|health|lint|mutants|types)\/[\w-]+)\.[jt]s$/;
 const HERE = fileURLToPath(import.meta.url);
 const SOURCE_FLAGS = ['--conditions=skein-source', '--disable-warning=ExperimentalWarning'];
 
@@ -25,23 +25,23 @@ export function relocating(exec: Exec): Exec {
 }
 
 /** Returns the `exec` for a run's long-running services. Their sandbox exposes all clones of the run, including future ones. */
-export function execOfGoalServices(exec: Exec, repository: string, places: Places, run: string): Exec {
+export function goalServiceExec(exec: Exec, repository: string, places: Places, run: string): Exec {
   return relocating((argv, options) => {
-    const visible = [...OWN_CODE, ...programDirectories(argv), places.workspaces(run)];
-    return seeing(exec, repository, visible, [places.home])(argv, options);
+    const visible = [...SKEIN_CODE_PATHS, ...programDirectories(argv), places.workspaces(run)];
+    return withSandboxPaths(exec, repository, visible, [places.home])(argv, options);
   });
 }
 
 export function relocated(argv: readonly string[]): readonly string[] {
   const at = argv.findIndex((word, index) => index > 0 && !word.startsWith('--'));
-  const [path, root, program] = RELEASED.exec(argv[at] ?? '') ?? [];
+  const [path, root, program] = LEGACY_PROGRAM_PATH.exec(argv[at] ?? '') ?? [];
   if (path === undefined) return argv;
   // Keep a path in another installation that still exists. In this installation, the old file could only be left over from an
   // earlier build.
-  if (root !== OWN_CODE[0] && existsSync(path)) return argv;
-  const present = join(dirname(HERE), 'goals', `${program}${extname(HERE)}`);
-  if (!existsSync(present)) return argv;
-  return [process.execPath, ...(present.endsWith('.ts') ? SOURCE_FLAGS : []), present, ...argv.slice(at + 1)];
+  if (root !== SKEIN_CODE_PATHS[0] && existsSync(path)) return argv;
+  const currentPath = join(dirname(HERE), 'goals', `${program}${extname(HERE)}`);
+  if (!existsSync(currentPath)) return argv;
+  return [process.execPath, ...(currentPath.endsWith('.ts') ? SOURCE_FLAGS : []), currentPath, ...argv.slice(at + 1)];
 }
 
 /**

@@ -39,39 +39,39 @@ export type {
 } from './types.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
 export { RunWatch } from './watch.ts';
-export { viewOf } from './projection.ts';
+export { viewFromRecords } from './projection.ts';
 export {
-  bodyOf,
+  parseEntryBody,
   changedOutcomes,
-  gapsOf,
-  logsIn,
-  stepOf,
-  uncovered,
-  unsound,
+  journalGaps,
+  readRunLogs,
+  outcomeId,
+  refuseIncompleteJournal,
+  refuseLedgerMismatch,
   isOfEarlierVersion,
   hashOfOutcome,
 } from './evidence/records.ts';
 export { asUser } from './delivery/as-user.ts';
-export { haveRecords, inheritedOf, unfounded, verifyRun } from './evidence/receipts.ts';
-export { rebuiltRun } from './evidence/rebuilt-run.ts';
-export { replayed } from './evidence/replay.ts';
-export { type Credit, creditOf } from './reputation/credit.ts';
-export { keepHistory, listAgents, resetAgent, standingsOf, withReputations } from './reputation/reputation.ts';
+export { hasRecordsHash, summarizeForFork, ledgerDiscrepancies, verifyRun } from './evidence/receipts.ts';
+export { rebuildRunRecords } from './evidence/rebuilt-run.ts';
+export { replayRunSession } from './evidence/replay.ts';
+export { type Credit, runCredit } from './reputation/credit.ts';
+export { keepHistory, listAgents, resetAgent, loadStandings, withReputations } from './reputation/reputation.ts';
 export { HALF_LIFE_DAYS, WEIGHTS } from './reputation/score.ts';
 export type { AgentList, AgentProfile } from './reputation/types.ts';
 export { keepLessons } from './skills/lessons.ts';
 export { acceptSkill, listSkills, readSkill, rejectSkill, type Skill, SKILLS_DIRECTORY, skillSite } from './skills/proposals.ts';
-export { hostOf } from './work-host.ts';
+export { runHostIdentity } from './work-host.ts';
 export { unavailableNote, prepare } from './prepare.ts';
-export { freeAt, roomOnDisk, sizeOf } from './disk-space.ts';
+export { freeBytesAt, diskSpaceProblem, directorySize } from './disk-space.ts';
 export { readEvidence } from './evidence/evidence.ts';
-export { type LiveOptions, openLive, RunIsLive } from './live.ts';
+export { type LiveOptions, openLiveRun, RunIsLive } from './live.ts';
 export { Machines } from './remote/remote-workers.ts';
-export { isFree, type MoneyOfDay, rememberSpent, shareOfDay, spentBy } from './daily-budget.ts';
+export { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, spentBy } from './daily-budget.ts';
 export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
-export { gaugesOf } from './gauges.ts';
+export { runGauges } from './gauges.ts';
 export { workFor } from './remote/worker.ts';
-export { swarmOf } from './swarm.ts';
+export { estimateParallelism } from './swarm.ts';
 export { rehearse, type Rehearsal, type RehearsalResult, type AtLeast, type Spread } from './rehearse.ts';
 export { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
 export { attemptSocket, callMemoryTool, serveMemoryTools } from './context/attempt-memory.ts';
@@ -86,18 +86,18 @@ export { landRun } from './delivery/land-run.ts';
 export { allPatches, type ChangedFile, changedFiles, type FilePatch, filePatch } from './evidence/changed-files.ts';
 export { Deliveries, type Delivered } from './delivery/deliveries.ts';
 export { addTask, addTasks, cancelTask } from './delivery/edit-tasks.ts';
-export { sendSigned, personOf } from './delivery/signed-commands.ts';
+export { sendSigned, resolvePersonName } from './delivery/signed-commands.ts';
 export { mergeIntoRun } from './delivery/merge-into-run.ts';
 export { openTask, type ReplySite, replyToTask } from './delivery/reply-to-task.ts';
 export { editedCheckouts, removeCheckouts } from './delivery/task-checkout.ts';
 export { Notifier } from './delivery/notifications.ts';
 export { publishRun } from './delivery/publish-run.ts';
 export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
-export { type Resolver, resolverOf } from './delivery/resolve-conflicts.ts';
+export { type Resolver, createConflictResolver } from './delivery/resolve-conflicts.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goal-modules.ts';
-export { prefixesOf, resultLines, resultsOf } from './context/run-context.ts';
+export { sharedPromptPrefixes, resultLines, landedResults } from './context/run-context.ts';
 export type { DraftOptions, PlanDraft } from './drafting/types.ts';
 export { DRAFT_PREFIX, draftWithAgent } from './drafting/draft-with-agent.ts';
 export { checkOutput, readSpec } from './drafting/files.ts';

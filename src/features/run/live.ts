@@ -11,7 +11,7 @@ import {
   type ActivityIo,
   type ActivityTable,
   type ControlServer,
-  connectWarden,
+  connectSupervisor,
   clearDeadHost,
   direct,
   type Exec,
@@ -20,26 +20,26 @@ import {
   Metrics,
   ownIdentity,
   type Places,
-  placesOf,
+  repositoryPlaces,
   serveHealth,
   serveHost,
-  type WardenClient,
+  type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
 import { fingerprint, Meter, ordinaryChanges } from './adapters/index.ts';
 import { openCheckoutPool } from './adapters/repository/checkout-pool.ts';
 import { removeInBackground } from './adapters/repository/remove-tree.ts';
-import { Neighbours, services, type Services } from './io/index.ts';
+import { ConcurrentRuns, createServices, type Services } from './io/index.ts';
 import { join } from 'node:path';
 import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
-import { execOfGoalServices } from './goal-programs.ts';
-import { pureThread, type WorkTable, workTable } from './activities.ts';
+import { goalServiceExec } from './goal-programs.ts';
+import { createPureThread, type WorkTable, createWorkActivities } from './activities.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { agentScopes } from './core/held.ts';
-import { elsewhere } from './remote/placement.ts';
+import { withRemoteAgents } from './remote/placement.ts';
 import type { Machines } from './remote/remote-workers.ts';
 import { CannotStart } from '../../platform/open-host.ts';
-import { isProven, type SignedVerb } from './delivery/signed-commands.ts';
+import { hasValidSignature, type SignedCommand } from './delivery/signed-commands.ts';
 import { reviewerActivity } from './verification/reviewer.ts';
 import { WorkHost } from './work-host.ts';
 import { SharedMemory } from './context/shared-memory.ts';
@@ -53,7 +53,7 @@ import { RunWatch } from './watch.ts';
 const LAG_SAMPLE_MS = 5;
 
 /** The control commands that must be signed with the run's key, and the message that each sends to the run's actor. */
-const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
+const SIGNED_INTENTS: Readonly<Record<SignedCommand, Contract>> = {
   review: work.ReviewIntent,
   'add-task': work.AddTaskIntent,
   'cancel-task': work.CancelTaskIntent,
@@ -66,7 +66,7 @@ const SIGNED_INTENTS: Readonly<Record<SignedVerb, Contract>> = {
  * Why the run is opened: to start it, to resume it with new limits, or to record a review decision, a delivery to a branch or an
  * external (`outward`) action such as a push.
  */
-export type Beginning =
+export type OpenReason =
   | { readonly kind: 'start'; readonly spec: work.RunSpec }
   | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
   | { readonly kind: 'review'; readonly review: work.Review }
@@ -76,7 +76,7 @@ export type Beginning =
 export interface LiveOptions {
   readonly repository: string;
   readonly run: string;
-  readonly beginning: Beginning;
+  readonly beginning: OpenReason;
   readonly passEnv: readonly string[];
   readonly access: work.Access | undefined;
   readonly agents: readonly work.AgentSpec[];
@@ -96,34 +96,34 @@ export interface LiveOptions {
 }
 
 /** Opens the run. Rejects with `RunIsLive` or a `busy` `StoreError` if another process has it open. */
-export async function openLive(options: LiveOptions): Promise<LiveRun> {
+export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   const { repository, run } = options;
-  const places = placesOf(repository);
+  const places = repositoryPlaces(repository);
   if (!clearDeadHost(places.hostFile(run))) throw new RunIsLive(run);
   await mkdir(places.runDirectory(run), { recursive: true });
   await mkdir(places.workspaces(run), { recursive: true });
-  const seen = fingerprint({ exec: direct }, repository);
-  seen.catch(() => {}); // awaited below, where a failure triggers the cleanup
-  const opened: (() => Promise<unknown>)[] = [];
+  const initialFingerprint = fingerprint({ exec: direct }, repository);
+  initialFingerprint.catch(() => {}); // awaited below, where a failure triggers the cleanup
+  const closers: (() => Promise<unknown>)[] = [];
   const closeAll = async (): Promise<void> => {
-    for (const close of opened.splice(0).toReversed()) await close();
+    for (const close of closers.splice(0).toReversed()) await close();
   };
   const metrics = new Metrics();
   const { machines = null } = options;
-  if (machines !== null) opened.push(() => machines.close());
-  const connected = Promise.withResolvers<WardenClient>();
+  if (machines !== null) closers.push(() => machines.close());
+  const connected = Promise.withResolvers<SupervisorClient>();
   connected.promise.catch(() => {}); // only activities await it, and none run if connecting fails
   const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
   lag.enable();
-  opened.push(async () => lag.disable());
+  closers.push(async () => lag.disable());
   try {
     // Read the halts before anything starts, so that a halt issued while no host was running still applies.
     const halts = new HaltRegister({ path: places.haltRecord });
-    opened.push(async () => halts.close());
+    closers.push(async () => halts.close());
     const scopes = [`run/${run}`, ...options.scopes];
     const meter = new Meter(run, options.limits, options.used);
-    const neighbours = new Neighbours();
-    opened.push(async () => neighbours.leave());
+    const neighbours = new ConcurrentRuns();
+    closers.push(async () => neighbours.leave());
     const { agentsMax, agentsShared = false } = options.limits;
     const staged = new StagedAgents({
       register: halts,
@@ -131,41 +131,41 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       scopes: ['global', ...scopes],
       full: agentsMax,
       cancelsOnHalt: true,
-      places: () => Math.min(agentsShared ? neighbours.shareOf(agentsMax) : agentsMax, meter.places),
+      places: () => Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
       operator: () => openHome(places),
-      durations: () => durationsOf(viewOf(host)),
+      durations: () => successfulDurations(requireView(host)),
     });
     /** A process that is killed because the run's shared memory limit was reached is retried with lower concurrency. */
-    const exec: Exec = async (argv, wish) => {
-      const accounts = [...(wish.accounts ?? []), meter.account];
-      const result = await (await connected.promise).exec(argv, wish.plumbing === true ? wish : { ...wish, accounts });
-      if (result.over !== undefined && result.retryable === true) meter.gaveWay();
+    const exec: Exec = async (argv, execOptions) => {
+      const accounts = [...(execOptions.accounts ?? []), meter.account];
+      const result = await (await connected.promise).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+      if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
       return result;
     };
-    const pure = pureThread();
-    opened.push(() => pure.close());
+    const pure = createPureThread();
+    closers.push(() => pure.close());
     const blobs = fileBlobs(places.blobs(run));
     const listeners = new Set<(news: RunNews) => void>();
-    const say = (news: RunNews): void => {
+    const emitNews = (news: RunNews): void => {
       for (const listener of listeners) listener(news);
     };
     let started: Services | null = null;
-    const running = (): Services => {
+    const getServices = (): Services => {
       if (started === null) {
-        const { spec } = viewOf(host).run;
-        const inside = execOfGoalServices(exec, repository, places, run);
-        started = services({ repository, run, specs: spec.services, sandbox: spec.sandbox, exec: inside, env: process.env });
+        const { spec } = requireView(host).run;
+        const inside = goalServiceExec(exec, repository, places, run);
+        started = createServices({ repository, run, specs: spec.services, sandbox: spec.sandbox, exec: inside, env: process.env });
       }
       return started;
     };
     const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
       const { cost, tokens, session, isEstimate } = usage;
-      const mark = isEstimate === true ? { isEstimate } : {};
-      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...mark };
+      const estimateField = isEstimate === true ? { isEstimate } : {};
+      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...estimateField };
       // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
-      return host.say(work.UsageIntent, reported).catch(() => undefined);
+      return host.send(work.UsageIntent, reported).catch(() => undefined);
     };
-    const onWait = (wait: work.Wait): Promise<void> => host.say(work.WaitIntent, wait);
+    const onWait = (wait: work.Wait): Promise<void> => host.send(work.WaitIntent, wait);
     const secrets = new PassedSecrets(options.passEnv, options.agents);
     const memory = new SharedMemory({
       places,
@@ -176,12 +176,12 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       supplied: options.memory,
     });
     const askMemory = memory.answer.bind(memory);
-    const local = workTable({
+    const local = createWorkActivities({
       places,
       passEnv: options.passEnv,
       pure,
-      services: running,
-      say,
+      services: getServices,
+      say: emitNews,
       meter,
       access: options.access,
       agents: options.agents,
@@ -192,11 +192,11 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       places,
       repository,
       run,
-      table: after(
+      table: gateActivities(
         connected.promise,
         repository,
-        elsewhere(local, machines, { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged }, (table) =>
-          watched(table, staged, onWait),
+        withRemoteAgents(local, machines, { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged }, (table) =>
+          withAgentSlots(table, staged, onWait),
         ),
         memory.withObjections(reviewerActivity(local)),
       ),
@@ -212,12 +212,12 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
     // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
     // kill that process's agents.
     await host.open();
-    opened.unshift(() => memory.close()); // closed after the agents have ended
-    opened.push(() => host.close());
+    closers.unshift(() => memory.close()); // closed after the agents have ended
+    closers.push(() => host.close());
     host.onChange((view) => memory.onChange(view));
     const record = join(places.workspaces(run), 'processes.jsonl');
-    const warden = await orCannotStart(
-      connectWarden({
+    const supervisor = await orCannotStart(
+      connectSupervisor({
         run,
         record,
         onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
@@ -225,19 +225,19 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
         onHalt: (why) => {
           host.halt(why);
-          void host.say(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
+          void host.send(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
         },
       }),
     );
     // Close the supervisor and services after the host, which cancels the running activities.
-    opened.splice(
+    closers.splice(
       -1,
       0,
-      () => warden.close(),
+      () => supervisor.close(),
       async () => started?.close(),
     );
-    opened.unshift(await openCheckoutPool(places, run)); // closed last
-    connected.resolve(warden);
+    closers.unshift(await openCheckoutPool(places, run)); // closed last
+    connected.resolve(supervisor);
     metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
     const watch = new RunWatch({ metrics, view: () => host.view(), halted: () => host.halted });
     const port = options.listen ?? null;
@@ -251,7 +251,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
               () => watch.readiness(),
             ),
           );
-    if (health !== null) opened.push(() => health.close());
+    if (health !== null) closers.push(() => health.close());
     const serving: Promise<ControlServer> = serveHost(places.hostFile(run), async (request) => {
       switch (request.verb) {
         case 'ping':
@@ -261,17 +261,17 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
             ok: true,
             view: host.view(),
             asOf: Date.now(),
-            processes: await processesOf(warden),
+            processes: await listProcesses(supervisor),
             lagP99Ms: lagP99(lag),
             counters: metrics.sums(),
           };
         case 'metrics':
           return { ok: true, text: watch.text(), readiness: watch.readiness() };
         case 'drain':
-          await host.say(work.DrainIntent, { run });
+          await host.send(work.DrainIntent, { run });
           return { ok: true };
         case 'kill':
-          await host.say(work.KillIntent, { run });
+          await host.send(work.KillIntent, { run });
           return { ok: true };
         case 'review':
         case 'add-task':
@@ -280,10 +280,10 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
         case 'outward':
         case 'delivery': {
           const data = { ...(request[request.verb] as object), run };
-          if (!(await isProven(places, request.verb, data, request['proof'])))
+          if (!(await hasValidSignature(places, request.verb, data, request['proof'])))
             return { ok: false, detail: "the decision was not made with this run's key" };
           if (request.verb === 'review') await memory.beforeReview(data as work.Review);
-          await host.say(SIGNED_INTENTS[request.verb], data);
+          await host.send(SIGNED_INTENTS[request.verb], data);
           if (request.verb === 'review') void memory.learn();
           return { ok: true };
         }
@@ -295,40 +295,40 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
       }
     });
     const control = await orCannotStart(serving);
-    opened.push(() => control.close());
+    closers.push(() => control.close());
     const { beginning } = options;
     if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
-    if (beginning.kind === 'start') await host.say(work.RunIntent, beginning.spec);
-    else if (beginning.kind === 'review') await host.say(work.ReviewIntent, beginning.review);
-    else if (beginning.kind === 'delivery') await host.say(work.DeliveryIntent, beginning.delivery);
-    else if (beginning.kind === 'outward') await host.say(work.OutwardIntent, beginning.outward);
+    if (beginning.kind === 'start') await host.send(work.RunIntent, beginning.spec);
+    else if (beginning.kind === 'review') await host.send(work.ReviewIntent, beginning.review);
+    else if (beginning.kind === 'delivery') await host.send(work.DeliveryIntent, beginning.delivery);
+    else if (beginning.kind === 'outward') await host.send(work.OutwardIntent, beginning.outward);
     else {
       const { kind: _kind, ...resume } = beginning;
-      await host.say(work.ResumeIntent, { run, ...resume });
+      await host.send(work.ResumeIntent, { run, ...resume });
     }
     // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.
     const watching = watchRun(places.haltRecord, run, scopes, {
-      drain: (why) => host.say(work.DrainIntent, { run, why }),
-      kill: (why) => host.say(work.KillIntent, { run, why }),
-      hold: (held) => host.say(work.HoldIntent, { run, scopes: held }),
+      drain: (why) => host.send(work.DrainIntent, { run, why }),
+      kill: (why) => host.send(work.KillIntent, { run, why }),
+      hold: (held) => host.send(work.HoldIntent, { run, scopes: held }),
     });
-    opened.push(() => watching.close());
+    closers.push(() => watching.close());
     host.awaitSettled();
-    const before = await seen;
+    const before = await initialFingerprint;
     const ended = finish(host, places, run, closeAll).then((view) => memory.addTo(view));
-    const quietly = (saying: Promise<void>): void => void saying.catch(() => {}); // the run ended before it received the message
+    const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {}); // the run ended before it received the message
     return {
       run,
       address: health?.address ?? null,
-      view: () => viewOf(host),
+      view: () => requireView(host),
       onChange: (listener) => host.onChange(listener),
       onNews: (listener) => {
         listeners.add(listener);
         return () => listeners.delete(listener);
       },
       meanwhile: async () => ordinaryChanges(before, await fingerprint({ exec: direct }, repository)),
-      drain: () => quietly(host.say(work.DrainIntent, { run })),
-      kill: () => quietly(host.say(work.KillIntent, { run })),
+      drain: () => ignoreFailure(host.send(work.DrainIntent, { run })),
+      kill: () => ignoreFailure(host.send(work.KillIntent, { run })),
       ended,
     };
   } catch (error) {
@@ -345,7 +345,7 @@ export async function openLive(options: LiveOptions): Promise<LiveRun> {
  * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
  * stored.
  */
-function after(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
+function gateActivities(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
   const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
     const perform = run as ActivityFunction<unknown, unknown>;
     return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform({ ...(payload as object), repository }, io))];
@@ -353,18 +353,18 @@ function after(ready: Promise<unknown>, repository: string, table: WorkTable, re
   return Object.fromEntries(gated) as ActivityTable;
 }
 
-/** Wraps the agent activity so that each agent waits for a free slot. `says` reports the wait to the run's actor. */
-function watched(table: WorkTable, staged: StagedAgents, says: (wait: work.Wait) => Promise<void>): WorkTable {
+/** Wraps the agent activity so that each agent waits for a free slot. `reportWait` reports the wait to the run's actor. */
+function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wait: work.Wait) => Promise<void>): WorkTable {
   const agent = table['work.agent'];
   // Whether the agent ended successfully. Null if it was stopped by a shared limit, which shows neither success nor failure.
-  const well = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
+  const succeeded = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
     over !== undefined && over.scope !== 'attempt' ? null : ended === 'exit' && exitCode === 0;
   return {
     ...table,
     'work.agent': (payload, io) => {
       const { run, task, fence } = payload;
-      const wait = (why: string): Promise<void> => says({ run, task: task.id, fence, why });
-      return staged.turn(agentScopes(payload.agent), io.signal, () => agent(payload, io), well, wait);
+      const wait = (why: string): Promise<void> => reportWait({ run, task: task.id, fence, why });
+      return staged.runWhenAdmitted(agentScopes(payload.agent), io.signal, () => agent(payload, io), succeeded, wait);
     },
   };
 }
@@ -375,7 +375,7 @@ function lagP99(lag: IntervalHistogram): number {
 }
 
 /** Returns the durations of the attempts that did not fail. */
-function durationsOf({ tasks }: RunView): readonly number[] {
+function successfulDurations({ tasks }: RunView): readonly number[] {
   return tasks.flatMap(({ attempts }) =>
     attempts.flatMap(({ durationMs, failure }) => (failure === '' ? (durationMs ?? []) : [])),
   );
@@ -410,14 +410,14 @@ async function finish(host: WorkHost, places: Places, run: string, closeAll: () 
   }
 }
 
-function viewOf(host: WorkHost): RunView {
+function requireView(host: WorkHost): RunView {
   const view = host.view();
   if (view === null) throw new Error('the run has not started');
   return view;
 }
 
-async function processesOf(warden: WardenClient): Promise<LiveProcess[]> {
-  const { processes } = await warden.status();
+async function listProcesses(supervisor: SupervisorClient): Promise<LiveProcess[]> {
+  const { processes } = await supervisor.status();
   const now = Date.now();
   return processes.map(({ label, pid, command, runningMs, rssBytes }) => ({
     task: label,

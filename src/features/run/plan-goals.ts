@@ -5,8 +5,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { work } from '../../core/contracts/index.ts';
 import type { OpenRepository, ReadTree } from './adapters/index.ts';
-import { compiledAmong, isHandWritten, linguistOf } from './core/screening/hand-written.ts';
-import { messageOf, planFrom } from './goal-definition.ts';
+import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './core/screening/hand-written.ts';
+import { errorMessage, planFrom } from './goal-definition.ts';
 import type { Goal, GoalPlan, GoalScene } from './goal-types.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
@@ -19,8 +19,8 @@ export function wantedGoals(
 ): Outcome<readonly { readonly goal: Goal; readonly argument: string | null }[]> {
   const known = request.packs.flatMap((pack) => pack.goals);
   if (request.goals.length === 0) {
-    const unasked = hasTasks ? [] : known.filter((goal) => goal.unasked);
-    return { ok: true, value: unasked.map((goal) => ({ goal, argument: null })) };
+    const defaults = hasTasks ? [] : known.filter((goal) => goal.unasked);
+    return { ok: true, value: defaults.map((goal) => ({ goal, argument: null })) };
   }
   const wanted: { goal: Goal; argument: string | null }[] = [];
   for (const text of request.goals) {
@@ -36,7 +36,7 @@ export function wantedGoals(
   return { ok: true, value: wanted };
 }
 
-const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
+const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
 export async function planGoalPrograms(
   wanted: readonly { readonly goal: Goal; readonly argument: string | null }[],
@@ -50,10 +50,10 @@ export async function planGoalPrograms(
   },
 ): Promise<Outcome<GoalPlan>> {
   const { opened, tree, request } = at;
-  if (wanted.length === 0) return { ok: true, value: NOTHING };
+  if (wanted.length === 0) return { ok: true, value: EMPTY_PLAN };
   // Only the top-level .gitattributes is read here. Nested ones are applied later, when a probe inspects the files.
-  const compiled = compiledAmong(tree.treeFiles);
-  const linguist = linguistOf([{ directory: '', text: (await tree.readFile('.gitattributes')) ?? '' }]);
+  const compiled = findCompiledOutput(tree.treeFiles);
+  const linguist = parseLinguistAttributes([{ directory: '', text: (await tree.readFile('.gitattributes')) ?? '' }]);
   const scene: Omit<GoalScene, 'argument'> = {
     repository: opened.top,
     commit: opened.head,
@@ -64,7 +64,7 @@ export async function planGoalPrograms(
     sandbox: at.sandbox,
     mutants: request.mutants,
   };
-  let all = NOTHING;
+  let all = EMPTY_PLAN;
   for (const { goal, argument } of wanted) {
     if (wanted.some((other) => other.goal === goal.partOf)) {
       all = { ...all, notes: [...all.notes, `goal ${goal.name} is part of goal ${goal.partOf!.name}, so only that one runs`] };
@@ -73,15 +73,15 @@ export async function planGoalPrograms(
     try {
       const plan = planFrom(await goal.plan({ ...scene, argument }), goal, argument);
       all = {
-        probes: merged('probe', [], all.probes, plan.probes, (probe) => [probe.argv, probe.argument]),
-        agents: merged('agent', at.agents, all.agents, plan.agents, (agent) => agent.argv),
-        checks: merged('check', at.checks, all.checks, plan.checks, (check) => [check.command, check.directory]),
-        services: merged('service', [], all.services, plan.services, (service) => service.argv),
+        probes: mergePrograms('probe', [], all.probes, plan.probes, (probe) => [probe.argv, probe.argument]),
+        agents: mergePrograms('agent', at.agents, all.agents, plan.agents, (agent) => agent.argv),
+        checks: mergePrograms('check', at.checks, all.checks, plan.checks, (check) => [check.command, check.directory]),
+        services: mergePrograms('service', [], all.services, plan.services, (service) => service.argv),
         notes: [...new Set([...all.notes, ...plan.notes])],
       };
     } catch (error) {
       const next = 'fix the goal or leave it out; nothing was started';
-      return refuse('missing', `cannot plan goal ${goal.name}: ${messageOf(error)}`, [], next);
+      return refuse('missing', `cannot plan goal ${goal.name}: ${errorMessage(error)}`, [], next);
     }
   }
   return { ok: true, value: all };
@@ -91,16 +91,16 @@ export async function planGoalPrograms(
  * Appends `added` to `earlier`. A program that the run already has is skipped, and a different one with the same name is an
  * error.
  */
-function merged<T extends { readonly name: string }>(
+function mergePrograms<T extends { readonly name: string }>(
   kind: string,
-  ofRun: readonly T[],
+  existing: readonly T[],
   earlier: readonly T[],
   added: readonly T[],
   command: (spec: T) => unknown,
 ): T[] {
   const specs = [...earlier];
   for (const spec of added) {
-    const other = [...ofRun, ...specs].find(({ name }) => name === spec.name);
+    const other = [...existing, ...specs].find(({ name }) => name === spec.name);
     if (other === undefined) specs.push(spec);
     else if (!isDeepStrictEqual(command(other), command(spec)))
       throw new Error(`the run already has a different ${kind} named "${spec.name}"`);

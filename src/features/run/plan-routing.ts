@@ -8,9 +8,9 @@ import type { Outcome } from '../../platform/types.ts';
 import { ROUTING_STRATEGIES } from '../../core/protocol/routing-strategies.ts';
 import type { Plan } from './core/plan.ts';
 import { newTask } from './core/records.ts';
-import { eligibleAgents, whyNobodyCan } from './core/routing/eligibility.ts';
+import { eligibleAgents, capabilityProblem } from './core/routing/eligibility.ts';
 import { Estimates } from './core/routing/estimates.ts';
-import { routesOf } from './core/routing/routes.ts';
+import { chooseRoutes } from './core/routing/routes.ts';
 import type { AgentChoice, PlannedTask, Prepared, RunRequest } from './types.ts';
 
 const UNMATCHED_SHOWN = 20;
@@ -32,7 +32,7 @@ export function planRouting(
   if (!ROUTING_STRATEGIES.includes(strategy))
     return refuse('usage', `"${strategy}" is not a routing strategy`, [], `use one of ${ROUTING_STRATEGIES.join(', ')}`);
   if (agents.length === 0) return { ok: true, value: {} }; // planning needs no agent; `skein run` requires one before it starts
-  const [unmatched, ...others] = tasks.flatMap((task) => whyNobodyCan(agents, task) ?? []);
+  const [unmatched, ...others] = tasks.flatMap((task) => capabilityProblem(agents, task) ?? []);
   if (unmatched !== undefined) {
     const more = others.length > UNMATCHED_SHOWN ? [`and ${others.length - UNMATCHED_SHOWN} more tasks`] : [];
     const next = 'select an agent that has them with --agent, or list them under agents.NAME.capabilities in skein.yaml';
@@ -66,7 +66,7 @@ export function firstRoutes(spec: Prepared['spec']): (task: work.TaskSpec, order
   return (task, order) => {
     if (spec.routing === undefined) return {};
     const record = newTask(task, order);
-    const { agent, why } = routesOf(spec, eligibleAgents(spec, record), record, () => estimates)[0]!;
+    const { agent, why } = chooseRoutes(spec, eligibleAgents(spec, record), record, () => estimates)[0]!;
     return why === undefined ? {} : { route: { agent, ...why } };
   };
 }

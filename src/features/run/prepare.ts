@@ -24,18 +24,18 @@ import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { type ChecksConfig, detectChecks } from './io/index.ts';
 import { templateProblem } from './core/landing/commit-message.ts';
 import { makePlan } from './core/plan.ts';
-import { inOrderOfNeeds } from './core/task-order.ts';
+import { sortByDependencies } from './core/task-order.ts';
 import { screeningSettings } from './verification/screening-settings.ts';
 import { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 import { checkedAccess, hiddenLoginNotes } from './workspace/access.ts';
-import { changedAllowances, NOTHING_SAID, usualAllowances } from '../../platform/default-limits.ts';
+import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../platform/default-limits.ts';
 import { planGoalPrograms, wantedGoals } from './plan-goals.ts';
 import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
 import { refuse } from '../../platform/problem.ts';
 import { readTasks } from './read-tasks.ts';
-import { cardOf, definitionOf } from './reputation/card.ts';
-import { fromRuns } from './run-memory.ts';
-import { placeOfRun, placeTasks } from './task-directories.ts';
+import { buildAgentCard, definitionHash } from './reputation/card.ts';
+import { loadPlanningHistory } from './run-memory.ts';
+import { resolveRunDirectories, checkTaskDirectories } from './task-directories.ts';
 import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from './types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 
@@ -48,7 +48,7 @@ const ATTEMPTS = 3; // two by the same agent, then one by another
 export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
 
 /** The output formats of agent programs that report no cost, only tokens or nothing. */
-const SAY_NO_COST: readonly work.AgentSpec['usage'][] = [
+const FORMATS_WITHOUT_COST: readonly work.AgentSpec['usage'][] = [
   'none',
   'codex-jsonl',
   'gemini-json',
@@ -64,7 +64,7 @@ export async function prepare(
 ): Promise<Outcome<Prepared>> {
   const { costDayMax = null } = given;
   const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
-  const place = await placeOfRun(request, opened.top);
+  const place = await resolveRunDirectories(request, opened.top);
   if (!place.ok) return place;
   const { directory } = place.value;
   const tasks = await readTasks(request, [], directory);
@@ -81,8 +81,8 @@ export async function prepare(
   if (!screening.ok) return screening;
   const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
   if (access?.ok === false) return access;
-  const priceless = pricelessAgent([...agents.value, ...reviewers.value], request);
-  if (priceless !== null) return { ok: false, problem: priceless };
+  const costProblem = unknownCostProblem([...agents.value, ...reviewers.value], request);
+  if (costProblem !== null) return { ok: false, problem: costProblem };
   const found = agentsOnPath(path);
   const asked = new Set(withSenior(request).map((agent) => agent.spec));
   if (tasks.value.list.length > 0) {
@@ -93,13 +93,13 @@ export async function prepare(
   if (!routing.ok) return routing;
 
   const tree = await readTree(io, opened.top, opened.head);
-  const placed = placeTasks(tasks.value.list, place.value, tree.treeFiles);
+  const placed = checkTaskDirectories(tasks.value.list, place.value, tree.treeFiles);
   if (!placed.ok) return placed;
   const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
-  const directoriesOf = ({ name }: work.AgentSpec): string[] =>
+  const startDirectories = ({ name }: work.AgentSpec): string[] =>
     tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
   const absent =
-    (await absentProgram(agents.value, programs, directoriesOf)) ?? (await absentProgram(reviewers.value, programs, () => ['']));
+    (await missingProgramProblem(agents.value, programs, startDirectories)) ?? (await missingProgramProblem(reviewers.value, programs, () => ['']));
   if (absent !== null && tasks.value.list.length > 0) return { ok: false, problem: absent };
   const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
   const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
@@ -152,16 +152,16 @@ export async function prepare(
     attemptsMax: request.attemptsMax ?? ATTEMPTS,
     wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
     costMax: request.costMax,
-    ...changedAllowances(usualAllowances(request.costMax), request.allowances ?? NOTHING_SAID, request.costMax),
+    ...mergeAllowances(defaultAllowances(request.costMax), request.allowances ?? NO_ALLOWANCES, request.costMax),
   };
   // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
-  const { durations, failures } = await fromRuns(opened.top, tasks.value.list);
+  const { durations, failures } = await loadPlanningHistory(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: agents.value, checks, limits, durations, ...routing.value });
   if (!plan.ok)
     return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
   const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
-  const ordered = inOrderOfNeeds(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...warned(task, failures) }));
+  const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...withEarlierFailure(task, failures) }));
   const setup = request.setup ?? detected.setup;
   const spec: Prepared['spec'] = {
     repository: opened.top,
@@ -190,7 +190,7 @@ export async function prepare(
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));
-  const routeOf = firstRoutes(spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] });
+  const firstRoute = firstRoutes(spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] });
   const view: PlanView = {
     tasks: ordered.map((task, order) => ({
       id: task.id,
@@ -203,7 +203,7 @@ export async function prepare(
       start: rows.get(task.id)?.start ?? 0,
       finish: rows.get(task.id)?.landed ?? 0,
       critical: critical.has(task.id),
-      ...routeOf(task, order),
+      ...firstRoute(task, order),
     })),
     criticalPath: plan.criticalPath,
     makespanMs: plan.makespan,
@@ -231,7 +231,7 @@ export async function prepare(
       spec,
       ...(costDayMax === null ? {} : { costDayMax }),
       plan: view,
-      commands: commandsOf(spec, request.machines ?? []),
+      commands: plannedCommands(spec, request.machines ?? []),
       machines: request.machines ?? [],
       agentsFound,
       notes,
@@ -245,7 +245,7 @@ export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][
 }
 
 /** Appends to a task's text why an earlier run's attempt at it was rejected. */
-function warned({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
+function withEarlierFailure({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
   const failure = failures.get(id);
   return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was rejected: ${failure}`.trim() };
 }
@@ -256,13 +256,13 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
     const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
     if (!answer.ok) return refuse(answer.kind === 'unknown' ? 'usage' : 'missing', answer.what, [], answer.next);
     const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
-    const card = cardOf(choice);
+    const card = buildAgentCard(choice);
     if (!card.ok) return card;
     agents.push({
       ...answer.agent,
       ...scopes,
       ...card.value,
-      definition: definitionOf(choice),
+      definition: definitionHash(choice),
       passEnv: [...new Set([...answer.agent.passEnv, ...request.passEnv])],
     });
   }
@@ -273,16 +273,16 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
  * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because it could not be
  * enforced.
  */
-function pricelessAgent(agents: readonly work.AgentSpec[], { costMax, allowances = NOTHING_SAID }: RunRequest): Problem | null {
-  const capOf = (agent: string): number | null =>
+function unknownCostProblem(agents: readonly work.AgentSpec[], { costMax, allowances = NO_ALLOWANCES }: RunRequest): Problem | null {
+  const costLimit = (agent: string): number | null =>
     costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
-  const silent = agents.find(
-    ({ name, usage, attemptPrice }) => attemptPrice === null && SAY_NO_COST.includes(usage) && capOf(name) !== null,
+  const unpriced = agents.find(
+    ({ name, usage, attemptPrice }) => attemptPrice === null && FORMATS_WITHOUT_COST.includes(usage) && costLimit(name) !== null,
   );
-  if (silent === undefined) return null;
+  if (unpriced === undefined) return null;
   return {
     kind: 'usage',
-    what: `agent ${silent.name} does not report its cost, so a cost limit of ${capOf(silent.name)! / 1e6} USD cannot be enforced`,
+    what: `agent ${unpriced.name} does not report its cost, so a cost limit of ${costLimit(unpriced.name)! / 1e6} USD cannot be enforced`,
     details: ['in skein.yaml, "price: 0.50" under the agent declares USD per attempt; use "price: 0" for a free agent'],
     next: 'declare its price, or remove the cost limit',
   };
@@ -313,17 +313,17 @@ const SHELL_WORDS = new Set(
 /**
  * Returns a problem if the program of a shell agent does not exist. A command that is too complex to parse is left to the shell.
  */
-async function absentProgram(
+async function missingProgramProblem(
   agents: readonly work.AgentSpec[],
   at: { readonly committed: ReadonlySet<string>; readonly path: string; readonly cwd: string },
-  directoriesOf: (agent: work.AgentSpec) => readonly string[],
+  startDirectories: (agent: work.AgentSpec) => readonly string[],
 ): Promise<Problem | null> {
   for (const agent of agents) {
     const { kind, name, argv } = agent;
     if (kind !== 'shell') continue;
     const program = /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
     if (program === '' || SHELL_WORDS.has(program)) continue;
-    const refused = (what: string, next: string): Problem => ({
+    const agentError = (what: string, next: string): Problem => ({
       kind: 'missing',
       what: `agent ${name}: ${what}`,
       details: [],
@@ -331,22 +331,22 @@ async function absentProgram(
     });
     if (isAbsolute(program)) {
       if ((await stat(program).catch(() => null)) === null)
-        return refused(`${program} does not exist`, 'correct the path of the program');
+        return agentError(`${program} does not exist`, 'correct the path of the program');
     } else if (program.includes('/')) {
       if (/^\.\.|node_modules\//.test(program)) continue;
-      const lacking = directoriesOf(agent).find((directory) => !at.committed.has(join(directory, program)));
+      const lacking = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
       if (lacking === undefined) continue;
       if (at.committed.has(normalize(program)))
-        return refused(
+        return agentError(
           `${program} is not in ${lacking}, where the agent starts`,
           `name it from the top of the clone: --agent 'sh:{workspace}/${normalize(program)} {task}'`,
         );
-      return refused(
+      return agentError(
         `${program} is not committed, and agents run in a clone of the last commit`,
         `git add ${program} && git commit, or use its absolute path: --agent '${resolve(at.cwd, program)} {task}'`,
       );
     } else if (findOnPath(program, at.path) === null)
-      return refused(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
+      return agentError(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
   }
   return null;
 }
@@ -376,11 +376,11 @@ export function machineCommand(machine: string): string {
   const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
   if (host === undefined) return machine;
   const isPlain = /^~?[\w./-]+$/.test(directory!);
-  const there = `cd ${isPlain ? directory! : shellWord(directory!)} && env PATH="node_modules/.bin:$PATH" skein worker`;
-  return `ssh -o BatchMode=yes ${host} ${shellWord(there)}`;
+  const remoteCommand = `cd ${isPlain ? directory! : shellWord(directory!)} && env PATH="node_modules/.bin:$PATH" skein worker`;
+  return `ssh -o BatchMode=yes ${host} ${shellWord(remoteCommand)}`;
 }
 
-function commandsOf(spec: Prepared['spec'], machines: readonly string[]): PlannedCommand[] {
+function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): PlannedCommand[] {
   const commands: PlannedCommand[] = machines.map((name) => {
     return { what: 'machine', name, command: machineCommand(name), source: '--on' };
   });

@@ -24,7 +24,7 @@ export class RunProjection {
     for (const write of writes) {
       if (write.room !== work.WORK_ROOM) continue;
       this.changes += 1;
-      const record = write.value === null ? null : recordOf(write.table, write.key, write.value);
+      const record = write.value === null ? null : parseRecord(write.table, write.key, write.value);
       if (write.table === 'run') this.#run = record as work.RunRecord | null;
       else if (write.table === 'probe') put(this.#probes, write.key, record as work.ProbeRecord | null);
       else put(this.#tasks, write.key, record as work.TaskRecord | null);
@@ -45,7 +45,7 @@ export class RunProjection {
 }
 
 /** Builds a view from stored records, or returns null if no run has started. Throws `StoreError` if a record is damaged. */
-export function viewOf(records: readonly RecordWrite[]): RunView | null {
+export function viewFromRecords(records: readonly RecordWrite[]): RunView | null {
   const projection = new RunProjection();
   projection.apply(records, true);
   return projection.view();
@@ -60,7 +60,7 @@ function put<T>(rows: Map<string, T>, key: string, record: T | null): void {
  * Parses a stored record. The file could contain anything, so a value that does not match its table and key is reported as
  * corrupt.
  */
-function recordOf(table: string, key: string, value: string): unknown {
+function parseRecord(table: string, key: string, value: string): unknown {
   try {
     const record = JSON.parse(value) as Partial<work.TaskRecord> & { readonly spec: Record<string, unknown> };
     const { id, run, name } = record.spec;

@@ -5,14 +5,14 @@
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { type Change, screen as screenChange, type Screening } from './core/screening/screen.ts';
 
-export interface ScreenQuestion extends Omit<Change, 'patch'> {
+export interface ScreenInput extends Omit<Change, 'patch'> {
   /** The diff, encoded as UTF-8. */
   readonly patch: Uint8Array;
   readonly claims: readonly string[];
   readonly use: CheckUse | null;
 }
 
-export const screen = ({ patch, claims, use, ...change }: ScreenQuestion): Screening =>
+export const screen = ({ patch, claims, use, ...change }: ScreenInput): Screening =>
   screenChange({ ...change, patch: new TextDecoder().decode(patch) }, claims, use);
 
 export { flagChange, screenNewCode } from './core/screening/screen.ts';

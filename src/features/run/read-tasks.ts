@@ -161,11 +161,11 @@ export async function parseTaskFile(
   otherIds: readonly string[] = [],
   options: ReadOptions = {},
 ): Promise<ParsedTasks> {
-  const refused = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
+  const parseFailure = (what: string, todo: string): ParsedTasks => ({ ok: false, problems: [{ line: 0, what, todo }] });
   if (bytes.length > BYTES_MAX)
-    return refused(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
+    return parseFailure(`the file has ${bytes.length} bytes, more than ${BYTES_MAX}`, 'split it into several runs');
   const decoded = decodeText(bytes);
-  if (decoded === null) return refused('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
+  if (decoded === null) return parseFailure('the file is not text in UTF-8 or UTF-16', 'save it as UTF-8 text, or export it as CSV');
   const [{ parseTasks }, { readCsv }] = await Promise.all([import('./core/task-list/task-file.ts'), import('./task-csv.ts')]);
   const { text, encoding } = decoded;
   const parsed = parseTasks(text, fileName, readCsv, otherIds, options);
@@ -175,7 +175,7 @@ export async function parseTaskFile(
 
 /** Decodes a text file in its detected encoding, or returns null for a binary file. */
 export function decodeText(bytes: Buffer): { readonly text: string; readonly encoding: string } | null {
-  const encoding = encodingOf(bytes);
+  const encoding = detectEncoding(bytes);
   if (encoding === null) return null;
   // DOS editors end a file with Ctrl-Z.
   const hasEndMark = bytes.at(-1) === 0x1a && !encoding.startsWith('utf-16');
@@ -186,7 +186,7 @@ export function decodeText(bytes: Buffer): { readonly text: string; readonly enc
  * Detects the encoding, or returns null for a binary file. PowerShell's `>` writes UTF-16, and Excel's CSV uses the Windows code
  * page.
  */
-function encodingOf(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252' | null {
+function detectEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252' | null {
   const [a, b, c, d] = bytes;
   if ((a === 0 && b === 0) || (c === 0 && d === 0)) return null; // UTF-32
   if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return 'utf-16le';

@@ -9,10 +9,10 @@
  */
 import { work } from '../../core/contracts/index.ts';
 import { idSource, type Millis, type Random, sha256Hex } from '../../core/kernel/index.ts';
-import type { Effects, Outcome, Room } from '../../core/ports/index.ts';
+import type { Effects, Outcome, Actor } from '../../core/ports/index.ts';
 import { makeEnvelope } from '../../core/protocol/index.ts';
 import {
-  type ActivityScene,
+  type SimActivityContext,
   type ActivityStep,
   EPOCH,
   type Scenario,
@@ -21,7 +21,7 @@ import {
   simulate,
   type Simulation,
 } from '../../runtime/simulation/index.ts';
-import { WorkRoom } from './core/index.ts';
+import { WorkActor } from './core/index.ts';
 import { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
 import type { Prepared } from './types.ts';
 
@@ -66,11 +66,11 @@ export interface Rehearsal {
 export type RehearsalResult = { readonly ok: true; readonly rehearsal: Rehearsal } | { readonly ok: false; readonly why: string };
 
 const TASKS_MAX = 100; // more tasks would take too long to simulate interactively
-const WORK_MS = 300; // CPU time for the runs with the requested agent count; the other counts together get the same again
+const CPU_BUDGET_MS = 300; // CPU time for the runs with the requested agent count; the other counts together get the same again
 const RUNS_MAX = 25;
 const RUNS_MIN = 3;
 /** More agents pay off only if they cut the duration to this fraction. */
-const PAYS_SHARE = 0.9;
+const SPEEDUP_FRACTION = 0.9;
 const TIME_MAX: Millis = 400 * 24 * 60 * 60_000;
 const CLONE_MS = 500;
 const GIT_MS = 20;
@@ -94,20 +94,20 @@ export function rehearse(
   const gateMs = spec.checks.reduce((sum, { name }) => sum + (measured[name] ?? model.checkMs), 0);
   const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };
 
-  const sizes = sizesOf(tasks.length, limits.agentsMax);
+  const sizes = agentCountsToCompare(tasks.length, limits.agentsMax);
   const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2; // fitted to the measured CPU time of one simulated run
-  const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(WORK_MS / runMs)));
-  const few = Math.max(1, Math.min(runs, Math.floor(WORK_MS / runMs / sizes.length)));
-  const play = (agentsMax: number, count: number): Played[] =>
-    Array.from({ length: count }, (_, n) => playOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`));
-  const all = play(limits.agentsMax, runs);
+  const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(CPU_BUDGET_MS / runMs)));
+  const comparisonRuns = Math.max(1, Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / sizes.length)));
+  const simulateRuns = (agentsMax: number, count: number): SimulatedRun[] =>
+    Array.from({ length: count }, (_, n) => simulateOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`));
+  const all = simulateRuns(limits.agentsMax, runs);
   // Use the same seeds for every agent count, so that only the count differs.
   const byAgents = sizes.map((agents) => ({
     agents,
-    makespanMs: spread((agents === limits.agentsMax ? all.slice(0, few) : play(agents, few)).map(({ endedAt }) => endedAt)).p50,
+    makespanMs: spread((agents === limits.agentsMax ? all.slice(0, comparisonRuns) : simulateRuns(agents, comparisonRuns)).map(({ endedAt }) => endedAt)).p50,
   }));
   let agentsThatPay = byAgents[0]!;
-  for (const each of byAgents) if (each.makespanMs <= agentsThatPay.makespanMs * PAYS_SHARE) agentsThatPay = each;
+  for (const each of byAgents) if (each.makespanMs <= agentsThatPay.makespanMs * SPEEDUP_FRACTION) agentsThatPay = each;
 
   const attempts = spread(all.map((run) => run.attempts));
   const { attemptPrice: price } = model;
@@ -134,35 +134,35 @@ export function rehearse(
 /**
  * Returns the agent counts to compare: powers of two up to the number of tasks (fewer for long lists), and the run's own count.
  */
-function sizesOf(tasks: number, agentsMax: number): number[] {
+function agentCountsToCompare(tasks: number, agentsMax: number): number[] {
   const sizes = (tasks <= 40 ? [1, 2, 4, 8, 16, 32] : [1, 4, 16]).filter((n) => n <= tasks);
   return [...new Set([...sizes, Math.min(agentsMax, tasks)])].toSorted((a, b) => a - b);
 }
 
 /** Returns the nearest-rank percentile, where `share` is between 0 and 1. */
-function within(share: number, values: readonly number[]): number {
+function percentile(share: number, values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   return Math.round(sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0);
 }
 
 function spread(values: readonly number[]): Spread {
-  return { p50: within(0.5, values), p90: within(0.9, values) };
+  return { p50: percentile(0.5, values), p90: percentile(0.9, values) };
 }
 
 function atLeast(values: readonly number[]): AtLeast {
-  return { p50: within(0.5, values), p10: within(0.1, values) };
+  return { p50: percentile(0.5, values), p10: percentile(0.1, values) };
 }
 
 // ---- one simulated run ----------------------------------------------------------------------------------------------
 
-interface Played {
+interface SimulatedRun {
   /** Measured from the start of the run. */
   readonly endedAt: Millis;
   readonly attempts: number;
   readonly landed: readonly Millis[];
 }
 
-const STAND_IN: work.AgentSpec = {
+const SIMULATED_AGENT: work.AgentSpec = {
   name: 'agent',
   kind: 'shell',
   argv: ['rehearsed'],
@@ -175,8 +175,8 @@ const STAND_IN: work.AgentSpec = {
   only: null,
 };
 
-function playOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model: RehearsalModel, seed: string): Played {
-  let stage: Stage | null = null;
+function simulateOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model: RehearsalModel, seed: string): SimulatedRun {
+  let scenario: RehearsalScenario | null = null;
   const spec: work.RunSpec = {
     ...prepared.spec,
     run: '1',
@@ -191,7 +191,7 @@ function playOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model
       agent: null,
       ...work.WITHOUT_GOAL,
     })),
-    agents: [STAND_IN],
+    agents: [SIMULATED_AGENT],
     routing: { strategy: 'round-robin' },
     probes: [],
     services: [],
@@ -199,8 +199,8 @@ function playOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model
     limits: { ...limits, wallTime: TIME_MAX, costMax: null },
   };
   // `crashAtStep: 0` disables all fault injection.
-  simulate({ seed, crashAtStep: 0, storm: TIME_MAX }, (simulation) => (stage = new Stage(simulation, spec, gateMs, model)));
-  return stage!.played();
+  simulate({ seed, crashAtStep: 0, storm: TIME_MAX }, (simulation) => (scenario = new RehearsalScenario(simulation, spec, gateMs, model)));
+  return scenario!.result();
 }
 
 const HOST = '5e1f00000002';
@@ -212,7 +212,7 @@ type Steps<R> = Generator<ActivityStep, Outcome<R>, void>;
  * Simulates the activities of the run's actor, each as a delay and a random outcome. A git tree is modelled as the set of changes
  * in it.
  */
-class Stage implements Scenario {
+class RehearsalScenario implements Scenario {
   readonly #simulation: Simulation;
   readonly #spec: work.RunSpec;
   readonly #gateMs: number;
@@ -237,7 +237,7 @@ class Stage implements Scenario {
       simulation,
       realm: REALM,
       host: HOST,
-      rooms: [() => this.#room()],
+      rooms: [() => this.#actor()],
       table: this.#table(),
       unhashed: true,
     });
@@ -261,28 +261,28 @@ class Stage implements Scenario {
 
   end(): void {}
 
-  played(): Played {
+  result(): SimulatedRun {
     const run = this.#run;
     const endedAt = run === null || run.endedAt === null ? TIME_MAX : run.endedAt - run.startedAt;
     return { endedAt, attempts: this.#attempts, landed: this.#landed };
   }
 
   /** Creates the actor. Its host never restarts, so records are not stored, and only the run record is captured. */
-  #room(): Room {
-    const room: Room = new WorkRoom();
-    const handle = room.handle.bind(room);
+  #actor(): Actor {
+    const actor: Actor = new WorkActor();
+    const handle = actor.handle.bind(actor);
     const put: Effects['put'] = (table, _, value) => {
       if (table === 'run') this.#run = value as unknown as work.RunRecord;
     };
-    room.handle = (input, context, out) => handle(input, context, { ...out, put });
-    return room;
+    actor.handle = (input, context, out) => handle(input, context, { ...out, put });
+    return actor;
   }
 
   #table(): ReadonlyMap<string, SimActivity> {
     const table = new Map<string, SimActivity>();
     const add = <N extends keyof work.WorkActivities>(
       name: N,
-      run: (payload: work.WorkActivities[N][0], scene: ActivityScene) => Steps<work.WorkActivities[N][1]>,
+      run: (payload: work.WorkActivities[N][0], scene: SimActivityContext) => Steps<work.WorkActivities[N][1]>,
     ): void => void table.set(name, { orphan: false, run });
     add('work.baseline', (_, { random }) => this.#baseline(random));
     add('work.workspace', () => this.#workspace());
@@ -304,8 +304,8 @@ class Stage implements Scenario {
   /** The baseline checks run twice, as in a real run, and concurrently if there are at least two check slots. */
   *#baseline(random: Random): Steps<work.BaselineResult> {
     const rounds = this.#gates.length > 1 ? 1 : 2;
-    yield { at: 'checked', wait: CLONE_MS + this.#setup() + rounds * this.#gate(random) };
-    const verdicts = this.#spec.checks.map((check) => verdictOf(check.name));
+    yield { at: 'checked', wait: CLONE_MS + this.#setup() + rounds * this.#checkDuration(random) };
+    const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
     return { status: 'done', value: { verdicts, blob: BLOB, unstable: [], serial: false, notes: [] } };
   }
 
@@ -315,19 +315,19 @@ class Stage implements Scenario {
 
   *#agent({ task, fence }: work.AgentPayload, random: Random): Steps<work.AgentResult> {
     this.#attempts += 1;
-    const middle = task.estimate > 0 ? task.estimate : this.#model.attemptMs;
-    const durationMs = Math.min(STAND_IN.timeout - 1, Math.round(middle * logNormal(random, this.#model.spread)));
-    const luck = random.unit();
+    const medianMs = task.estimate > 0 ? task.estimate : this.#model.attemptMs;
+    const durationMs = Math.min(SIMULATED_AGENT.timeout - 1, Math.round(medianMs * logNormal(random, this.#model.spread)));
+    const draw = random.unit();
     yield { at: 'worked', wait: durationMs };
-    const failed = luck < this.#model.failedShare;
-    if (!failed && luck < this.#model.failedShare + this.#model.refusedShare) this.#flawed.add(`${task.id}/${fence}`);
+    const failed = draw < this.#model.failedShare;
+    if (!failed && draw < this.#model.failedShare + this.#model.refusedShare) this.#flawed.add(`${task.id}/${fence}`);
     const exitCode = failed ? 1 : 0;
     const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
     return { status: 'done', value: { ...none, exitCode, ended: 'exit', durationMs } };
   }
 
   #take({ task, fence }: work.TakePayload): Steps<work.TakeResult> {
-    const change = this.#hold('change', [`${task}/${fence}`]);
+    const change = this.#storeTree('change', [`${task}/${fence}`]);
     const file = { path: `rehearsed/${task}`, status: 'added' as const, added: 1, removed: 0, binary: false };
     const taken = { commit: change, tree: change, files: [file], filesTotal: 1, folders: ['rehearsed'] };
     return this.#after(GIT_MS, { ...taken, patch: BLOB, violations: [] });
@@ -338,7 +338,7 @@ class Stage implements Scenario {
   }
 
   #compose({ task, fence, onto }: work.ComposePayload): Steps<work.ComposeResult> {
-    const commit = this.#hold('commit', [...(this.#trees.get(onto) ?? []), `${task}/${fence}`]);
+    const commit = this.#storeTree('commit', [...(this.#trees.get(onto) ?? []), `${task}/${fence}`]);
     return this.#after(GIT_MS, { ok: true, commit, tree: commit });
   }
 
@@ -347,7 +347,7 @@ class Stage implements Scenario {
     const now = this.#simulation.now;
     const gate = this.#gates.indexOf(Math.min(...this.#gates));
     const begins = Math.max(now, this.#gates[gate]!);
-    const ends = begins + CLONE_MS + this.#gate(random) + taskChecks.length * this.#model.checkMs;
+    const ends = begins + CLONE_MS + this.#checkDuration(random) + taskChecks.length * this.#model.checkMs;
     this.#gates[gate] = ends;
     try {
       yield { at: 'checked', wait: ends - now };
@@ -357,7 +357,7 @@ class Stage implements Scenario {
     }
     const bad = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
     const violations = bad.map((detail) => ({ rule: 'green-turned-red' as const, detail }));
-    const verdicts = this.#spec.checks.map((check) => verdictOf(check.name));
+    const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
     return { status: 'done', value: { verdicts, violations, blob: BLOB, failure: bad.length > 0 ? `refused: ${task}` : '' } };
   }
 
@@ -369,7 +369,7 @@ class Stage implements Scenario {
     return { status: 'done', value: { ok: true, commit, already: false } };
   }
 
-  #hold(what: string, attempts: readonly string[]): string {
+  #storeTree(what: string, attempts: readonly string[]): string {
     const id = sha256Hex(`${what} ${attempts.join(' ')}`).slice(0, 40);
     this.#trees.set(id, attempts);
     return id;
@@ -379,7 +379,7 @@ class Stage implements Scenario {
     return this.#spec.setup === null ? 0 : this.#model.setupMs;
   }
 
-  #gate(random: Random): Millis {
+  #checkDuration(random: Random): Millis {
     return Math.round(this.#gateMs * (0.9 + 0.2 * random.unit()));
   }
 }
@@ -393,6 +393,6 @@ function logNormal(random: Random, times: number): number {
   return Math.exp((Math.log(times) / P90) * normal);
 }
 
-function verdictOf(check: string): work.VerdictSummary {
+function passingVerdict(check: string): work.VerdictSummary {
   return { check, status: 'green', cause: '', passed: 0, failed: 0, skipped: 0, findings: 0, durationMs: 0, cached: false };
 }

@@ -5,12 +5,12 @@
 import type { work } from '../../core/contracts/index.ts';
 import { rebuildTranscript } from './adapters/agents/transcript/rebuild.ts';
 import { fileBlobs } from '../../runtime/embedded/blobs.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { readJournal } from '../../runtime/embedded/store/journal.ts';
 import type { RunView } from './types.ts';
 import type { TranscriptEvent } from './transcripts.ts';
 
-export interface Rebuilt {
+export interface RebuiltTranscript {
   readonly events: readonly TranscriptEvent[];
   /** What is missing from the events, or why there are none. */
   readonly note: string;
@@ -21,8 +21,8 @@ const AGENT_KEY = 'agent/';
 export function storedOutput(
   repository: string,
   { run: { spec } }: RunView,
-): (task: work.TaskRecord, attempt: work.AttemptRecord) => Promise<Rebuilt> {
-  const places = placesOf(repository);
+): (task: work.TaskRecord, attempt: work.AttemptRecord) => Promise<RebuiltTranscript> {
+  const places = repositoryPlaces(repository);
   let results: ReturnType<typeof agentResults> | undefined;
   return async (task, attempt) => {
     try {

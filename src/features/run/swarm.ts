@@ -9,12 +9,12 @@ import type { RunView, SwarmView } from './types.ts';
  * Returns the estimate, or null if the run has found no task for an agent. User-written tasks are left out, because their plan
  * was shown before the run.
  */
-export function swarmOf({ run, tasks }: RunView): SwarmView | null {
+export function estimateParallelism({ run, tasks }: RunView): SwarmView | null {
   const found = tasks.filter((task) => !task.spec.given && (task.spec.rivals.length > 0 || task.attempts.length > 0));
   if (found.length === 0 || run.baseline === null) return null;
   const checks = Object.fromEntries(run.baseline.verdicts.map((verdict) => [verdict.check, verdict.durationMs]));
-  const here = new Set(found.map((task) => task.spec.id));
-  const specs = found.map(({ spec }) => ({ ...spec, agent: null, needs: spec.needs.filter((need) => here.has(need)) }));
+  const foundIds = new Set(found.map((task) => task.spec.id));
+  const specs = found.map(({ spec }) => ({ ...spec, agent: null, needs: spec.needs.filter((need) => foundIds.has(need)) }));
   const plan = makePlan(specs, { ...run.spec, durations: { checks } });
   if (!plan.ok) return null;
   const { criticalPath, makespan, sequential } = plan;

@@ -14,17 +14,17 @@ const DIRECTORY_MAX = 1024;
 const SHOWN_MAX = 5;
 
 /** The directories of a run. Both are relative to the top of the repository, which is ''. */
-export interface RunPlace {
+export interface RunDirectories {
   /** The working directory of tasks that name none. */
   readonly directory: string;
   /** The directory in which the user started the run, or '' if they named a working directory. */
   readonly startedIn: string;
 }
 
-export async function placeOfRun(request: Pick<RunRequest, 'cwd' | 'directory'>, top: string): Promise<Outcome<RunPlace>> {
+export async function resolveRunDirectories(request: Pick<RunRequest, 'cwd' | 'directory'>, top: string): Promise<Outcome<RunDirectories>> {
   const { cwd, directory } = request;
-  if (directory === undefined) return { ok: true, value: { directory: '', startedIn: (await below(top, cwd)) ?? '' } };
-  const found = typeof directory === 'string' && directory !== '' ? await below(top, resolve(cwd, directory)) : null;
+  if (directory === undefined) return { ok: true, value: { directory: '', startedIn: (await relativeToTop(top, cwd)) ?? '' } };
+  const found = typeof directory === 'string' && directory !== '' ? await relativeToTop(top, resolve(cwd, directory)) : null;
   if (found !== null) return { ok: true, value: { directory: found, startedIn: '' } };
   return refuse(
     'usage',
@@ -35,9 +35,9 @@ export async function placeOfRun(request: Pick<RunRequest, 'cwd' | 'directory'>,
 }
 
 /** Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. */
-export function placeTasks(
+export function checkTaskDirectories(
   tasks: readonly work.TaskSpec[],
-  { directory, startedIn }: RunPlace,
+  { directory, startedIn }: RunDirectories,
   files: readonly string[],
 ): Outcome<{ readonly tasks: work.TaskSpec[]; readonly notes: string[] }> {
   const byDirectory = Map.groupBy(tasks, (task) => task.directory ?? '');
@@ -55,10 +55,10 @@ export function placeTasks(
         blocking === undefined ? [] : [`${blocking} is a file, a link or a submodule`],
         'correct the path or commit the directory; in a task file and in skein.yaml it is relative to the top of the repository',
       );
-    const who =
+    const subject =
       own.length === tasks.length ? 'the tasks work' : own.length === 1 ? `${own[0]!.id} works` : `${own.length} tasks work`;
     notes.push(
-      `${who} in ${name}${isCommitted ? '' : ', which does not exist yet'}; a task's claims and checks are relative to its directory`,
+      `${subject} in ${name}${isCommitted ? '' : ', which does not exist yet'}; a task's claims and checks are relative to its directory`,
     );
   }
   notes.splice(
@@ -94,7 +94,7 @@ function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, fil
 }
 
 /** Returns `path` relative to `top`, or null if it is outside the working tree. */
-async function below(top: string, path: string): Promise<string | null> {
+async function relativeToTop(top: string, path: string): Promise<string | null> {
   const real = (one: string): Promise<string> => realpath(one).catch(() => one);
   const found = relative(await real(top), await real(path));
   const isOutside = isAbsolute(found) || found.split('/').some((name) => name === '..' || name === '.git');

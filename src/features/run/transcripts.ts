@@ -13,9 +13,9 @@ import {
   transcriptPath,
 } from './adapters/agents/transcript/events.ts';
 import { recentReader, TranscriptReader } from './adapters/agents/transcript/reader.ts';
-import { type Places, placesOf } from '../../runtime/embedded/places.ts';
+import { type Places, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { taskSlug } from './adapters/repository/names.ts';
-import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 
 export type { TranscriptEvent, TranscriptKey };
 
@@ -50,7 +50,7 @@ export class RunTranscripts {
   readonly #followed = new Map<string, Followed>();
 
   constructor(repository: string, run: string) {
-    this.#places = placesOf(repository);
+    this.#places = repositoryPlaces(repository);
     this.#run = run;
   }
 
@@ -110,7 +110,7 @@ export class RunTranscripts {
   /** Whether a process has the run open. */
   isLive(): boolean {
     const store = this.#places.store(this.#run);
-    return existsSync(store) && lookAtStore(store)?.opened?.alive === true;
+    return existsSync(store) && readStoreStatus(store)?.opened?.alive === true;
   }
 
   #advance(path: string, header: Followed['header']): Transcript {
@@ -135,7 +135,7 @@ export function lastEvents(repository: string, run: string, key: TranscriptKey, 
 
 /** Called on a remote worker. Removes the attempt's transcript and returns its bytes, to be sent to the run's machine. */
 export function takeTranscript({ repository, run, task, fence, role }: work.AgentPayload): Buffer {
-  const path = transcriptPath(placesOf(repository), run, { task: task.id, fence, role });
+  const path = transcriptPath(repositoryPlaces(repository), run, { task: task.id, fence, role });
   if (!existsSync(path)) return Buffer.alloc(0);
   const bytes = readFileSync(path);
   rmSync(path);
@@ -145,7 +145,7 @@ export function takeTranscript({ repository, run, task, fence, role }: work.Agen
 /** Called on the run's machine. Stores what `takeTranscript` returned on a worker. */
 export function keepTranscript({ repository, run, task, fence, role }: work.AgentPayload, bytes: Buffer): void {
   if (bytes.length === 0) return;
-  const places = placesOf(repository);
+  const places = repositoryPlaces(repository);
   try {
     mkdirSync(transcriptDirectory(places, run), { recursive: true, mode: 0o700 });
     appendFileSync(transcriptPath(places, run, { task: task.id, fence, role }), bytes, { mode: 0o600 });

@@ -1,6 +1,6 @@
 /**
  * Provides the activities of a run without its actor and records: clones and agents, under the process supervisor, the sandbox,
- * the limits and the halts. Remote workers and plan drafting use it. `forgetRun` removes all that it leaves on disk.
+ * the limits and the halts. Remote workers and plan drafting use it. `removeUnrecordedRun` removes all that it leaves on disk.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
@@ -8,20 +8,20 @@ import { join } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import {
   type ActivityIo,
-  blameless,
-  connectWarden,
+  rejectOnInterruption,
+  connectSupervisor,
   direct,
   fileBlobs,
   isAlive,
   ownIdentity,
-  placesOf,
+  repositoryPlaces,
   type ProcessIdentity,
 } from '../../runtime/embedded/index.ts';
 import { Meter, removeRun } from './adapters/index.ts';
-import { services } from './io/index.ts';
+import { createServices } from './io/index.ts';
 import { openCheckoutPool } from './adapters/repository/checkout-pool.ts';
 import { removeInBackground } from './adapters/repository/remove-tree.ts';
-import { pureThread, workTable } from './activities.ts';
+import { createPureThread, createWorkActivities } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 
 const OWNER = 'worker.json';
@@ -44,7 +44,7 @@ export interface UnrecordedRun {
  */
 export async function openUnrecordedRun(top: string, run: string, options: UnrecordedOptions): Promise<UnrecordedRun> {
   const { limits, scopes = [], ...given } = options;
-  const places = placesOf(top);
+  const places = repositoryPlaces(top);
   await mkdir(places.workspaces(run), { recursive: true });
   await mkdir(places.runDirectory(run), { recursive: true });
   await writeFile(join(places.runDirectory(run), OWNER), JSON.stringify(ownIdentity()));
@@ -56,41 +56,41 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     process: ownIdentity(),
     record,
   };
-  const warden = await connectWarden({ run, record, halt: { ...halt, answers: 'stop' } });
+  const supervisor = await connectSupervisor({ run, record, halt: { ...halt, answers: 'stop' } });
   const closePool = await openCheckoutPool(places, run);
   const meter = new Meter(run, limits, {});
-  const pure = pureThread();
-  const exec: ActivityIo['exec'] = (argv, wish) =>
-    warden.exec(argv, wish.plumbing === true ? wish : { ...wish, accounts: [...(wish.accounts ?? []), meter.account] });
-  const none = services({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
+  const pure = createPureThread();
+  const exec: ActivityIo['exec'] = (argv, execOptions) =>
+    supervisor.exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts: [...(execOptions.accounts ?? []), meter.account] });
+  const noServices = createServices({ repository: top, run, specs: [], sandbox: 'none', exec, env: process.env });
   return {
-    table: workTable({ ...given, places, pure, services: () => none, say: () => {}, meter }),
-    io: { exec: blameless(exec), blobs: fileBlobs(places.blobs(run)) },
+    table: createWorkActivities({ ...given, places, pure, services: () => noServices, say: () => {}, meter }),
+    io: { exec: rejectOnInterruption(exec), blobs: fileBlobs(places.blobs(run)) },
     close: async (): Promise<void> => {
-      await warden.close();
+      await supervisor.close();
       await pure.close();
       await closePool();
     },
   };
 }
 
-export async function forgetRun(top: string, run: string): Promise<void> {
-  const places = placesOf(top);
+export async function removeUnrecordedRun(top: string, run: string): Promise<void> {
+  const places = repositoryPlaces(top);
   await removeRun({ exec: direct }, top, run);
   await removeInBackground(places.workspaces(run), places.trash);
   await rm(places.runDirectory(run), { recursive: true, force: true });
 }
 
 /** Removes the unrecorded runs whose name starts with `prefix` and whose process has died. */
-export async function forgetKilled(top: string, prefix: string): Promise<void> {
-  const runs = join(placesOf(top).home, 'runs');
+export async function removeOrphanedRuns(top: string, prefix: string): Promise<void> {
+  const runs = join(repositoryPlaces(top).home, 'runs');
   for (const run of existsSync(runs) ? readdirSync(runs) : []) {
     const owner = join(runs, run, OWNER);
-    if (run.startsWith(prefix) && existsSync(owner) && !isOwned(owner)) await forgetRun(top, run);
+    if (run.startsWith(prefix) && existsSync(owner) && !isOwnerAlive(owner)) await removeUnrecordedRun(top, run);
   }
 }
 
-function isOwned(owner: string): boolean {
+function isOwnerAlive(owner: string): boolean {
   try {
     return isAlive(JSON.parse(readFileSync(owner, 'utf8')) as ProcessIdentity);
   } catch {

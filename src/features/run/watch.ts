@@ -1,9 +1,9 @@
 /** The metrics and readiness that a live run serves. */
-import { exposition, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
-import { gaugesOf } from './gauges.ts';
+import { formatPrometheus, type Metrics, type Readiness } from '../../runtime/embedded/index.ts';
+import { runGauges } from './gauges.ts';
 import type { RunView } from './types.ts';
 
-export interface Watched {
+export interface MonitoringSource {
   readonly metrics: Metrics;
   view(): RunView | null;
   /** Returns why the run is halted, or '' if it is not. */
@@ -12,30 +12,30 @@ export interface Watched {
 
 /** Reports a run's Prometheus metrics and readiness to external monitoring. */
 export class RunWatch {
-  readonly #watched: Watched;
+  readonly #source: MonitoringSource;
 
-  constructor(watched: Watched) {
-    this.#watched = watched;
-    watched.metrics.gauges(function* () {
-      const view = watched.view();
-      if (view !== null) yield* gaugesOf(view);
+  constructor(source: MonitoringSource) {
+    this.#source = source;
+    source.metrics.gauges(function* () {
+      const view = source.view();
+      if (view !== null) yield* runGauges(view);
     });
   }
 
   text(): string {
-    return exposition(this.#watched.metrics.read());
+    return formatPrometheus(this.#source.metrics.read());
   }
 
   readiness(): Readiness {
-    const run = this.#watched.view()?.run;
-    const not = [
-      this.#watched.halted(),
+    const run = this.#source.view()?.run;
+    const notReady = [
+      this.#source.halted(),
       run === undefined ? 'the run has not started' : '',
       run !== undefined && run.phase !== 'baseline' && run.phase !== 'working'
         ? `the run is ${run.phase}: ${run.detail || run.reason}`
         : '',
     ].filter((reason) => reason !== '');
-    if (not.length > 0) return { status: 'not-ready', reasons: not };
+    if (notReady.length > 0) return { status: 'not-ready', reasons: notReady };
     const firing = (run?.alerts ?? []).filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`);
     return { status: firing.length > 0 ? 'degraded' : 'ready', reasons: firing };
   }

@@ -7,8 +7,8 @@ import { existsSync } from 'node:fs';
 import { work } from '../../core/contracts/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Telemetry } from '../../core/ports/index.ts';
-import { type ActivitiesOptions, type HaltRegister, lookAtStore, type Places, placesOf } from '../../runtime/embedded/index.ts';
-import { WorkRoom } from './core/work-room.ts';
+import { type ActivitiesOptions, type HaltRegister, readStoreStatus, type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
+import { WorkActor } from './core/work-room.ts';
 import { openHost, type OpenHost } from '../../platform/open-host.ts';
 import { RunProjection } from './projection.ts';
 import type { RunView } from './types.ts';
@@ -31,9 +31,9 @@ export interface WorkHostOptions extends ActivitiesOptions {
 /**
  * Returns the realm and id of a run's host. An existing store decides them, so they survive moving or restoring the repository.
  */
-export function hostOf(repository: string, run: string): { readonly realm: string; readonly host: string } {
-  const store = placesOf(repository).store(run);
-  const known = existsSync(store) ? lookAtStore(store) : null;
+export function runHostIdentity(repository: string, run: string): { readonly realm: string; readonly host: string } {
+  const store = repositoryPlaces(repository).store(run);
+  const known = existsSync(store) ? readStoreStatus(store) : null;
   if (known !== null) return known;
   const hash = createHash('sha256').update(`${repository}\n${run}`).digest('hex');
   return { realm: `work-${hash.slice(0, 16)}`, host: hash.slice(16, 28) };
@@ -44,7 +44,7 @@ export class WorkHost {
   readonly #projection = new RunProjection();
   readonly #listeners = new Set<(view: RunView) => void>();
   readonly #settled = Promise.withResolvers<RunView>();
-  readonly #name: ReturnType<typeof hostOf>;
+  readonly #name: ReturnType<typeof runHostIdentity>;
   #host: OpenHost | null = null;
   #halted: string | null = null;
   #notify: NodeJS.Timeout | null = null;
@@ -53,7 +53,7 @@ export class WorkHost {
 
   constructor(options: WorkHostOptions) {
     this.#options = options;
-    this.#name = hostOf(options.repository, options.run);
+    this.#name = runHostIdentity(options.repository, options.run);
     this.#settled.promise.catch(() => {}); // avoids an unhandled rejection if no caller awaits `settled`
   }
 
@@ -68,7 +68,7 @@ export class WorkHost {
     this.#host = await openHost({
       realm,
       name: host,
-      rooms: [() => new WorkRoom()],
+      rooms: [() => new WorkActor()],
       home: places.home,
       directory: places.runDirectory(run),
       label: `run/${run}`,
@@ -104,13 +104,13 @@ export class WorkHost {
   }
 
   /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
-  async say<T>(contract: Contract<T>, data: T): Promise<void> {
+  async send<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#name;
     // These messages are automatic and can come in bursts, so they are not attributed to the operator.
-    const spoken = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
+    const sourceField = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
       ? {}
       : { source: `agent:${realm}/operator` };
-    await this.#host!.say(contract, data, { ...spoken, subject: work.WORK_ROOM, priority: 0 });
+    await this.#host!.say(contract, data, { ...sourceField, subject: work.WORK_ROOM, priority: 0 });
   }
 
   /** Why the host is halted, or '' if it is not. */

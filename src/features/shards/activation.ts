@@ -12,10 +12,10 @@ import type { Registered } from '../../core/ports/index.ts';
 import { InterruptedError } from '../../runtime/embedded/index.ts';
 import type { SharedLease } from '../../core/structures/index.ts';
 import { type HaltState, watchHaltState } from './halt-state.ts';
-import { leaseOf } from './leases.ts';
+import { leaseOptions } from './leases.ts';
 
 const STOPPING_MS = 200; // on close; if handlers take longer to stop, the role is kept until its lease expires
-const LOOK_MS = 10;
+const POLL_MS = 10;
 const RETRY_MS = 1000;
 
 export interface ActivationOptions {
@@ -57,14 +57,14 @@ export class Activation {
     if (role !== undefined) {
       const key = `role/${role}`;
       this.#lease = new HeldLease({
-        ...leaseOf(host.register!, key, host.address),
+        ...leaseOptions(host.register!, key, host.address),
         ttlMs: leaseMs,
         graceMs: Math.ceil(leaseMs / 2),
         onHeld: () => this.#setTerm(new AbortController()),
         onLost: () => this.#setTerm(null),
       });
       const until = performance.now() + leaseMs;
-      while (this.#term === null && performance.now() < until && !(await isHeld(host, key))) await after(LOOK_MS);
+      while (this.#term === null && performance.now() < until && !(await isHeld(host, key))) await after(POLL_MS);
     }
     this.#isStarted = true;
     this.refresh();
@@ -81,7 +81,7 @@ export class Activation {
     this.#active?.abort();
     this.#active = mode === 'active' ? new AbortController() : null;
     const signal = this.#active?.signal;
-    if (signal !== undefined) void this.#counted(() => this.#options.onActive(signal, this.#lease?.token ?? null));
+    if (signal !== undefined) void this.#trackRunning(() => this.#options.onActive(signal, this.#lease?.token ?? null));
   }
 
   /** Sends the mode to the actor. Call it also after the actor was reloaded, since the mode is not stored. */
@@ -101,7 +101,7 @@ export class Activation {
     const { token } = lease;
     const lost = new InterruptedError(`this shard does not hold the role ${this.#options.role}`);
     if (term === null || token === null) throw lost;
-    return this.#counted(() => act(AbortSignal.any([signal, term.signal]), token)).finally(() => {
+    return this.#trackRunning(() => act(AbortSignal.any([signal, term.signal]), token)).finally(() => {
       if (term.signal.aborted || lease.token !== token) throw lost;
     });
   }
@@ -115,7 +115,7 @@ export class Activation {
     this.#active?.abort();
     if (lease === null) return;
     const until = performance.now() + STOPPING_MS;
-    while (!this.#isIdle && performance.now() < until) await after(LOOK_MS);
+    while (!this.#isIdle && performance.now() < until) await after(POLL_MS);
     if (this.#isIdle) await new Promise<void>((resolve) => lease.release(resolve));
     else lease.abandon();
   }
@@ -132,7 +132,7 @@ export class Activation {
     this.refresh();
   }
 
-  async #counted<T>(act: () => Promise<T>): Promise<T> {
+  async #trackRunning<T>(act: () => Promise<T>): Promise<T> {
     this.#running += 1;
     try {
       return await act();

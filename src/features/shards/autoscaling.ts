@@ -7,11 +7,11 @@ import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { isHaltScope } from '../../core/protocol/index.ts';
 import { ActivityError } from '../../runtime/embedded/index.ts';
-import { leaseOf } from './leases.ts';
+import { leaseOptions } from './leases.ts';
 import type { ShardSettings } from './options.ts';
 import type { Shard, ShardOptions } from './types.ts';
 
-const PLACE_WAIT_MS = 5000; // how long to wait for the previous helper of the same name to close
+const NAME_WAIT_MS = 5000; // how long to wait for the previous helper of the same name to close
 
 export class Helpers {
   readonly #options: ShardOptions;
@@ -67,14 +67,14 @@ export class Helpers {
     const { name, origin = '' } = options;
     const held = Promise.withResolvers<void>();
     let helper: Shard | null = null;
-    const place = new HeldLease({
-      ...leaseOf(register, `place/${name}`, origin),
+    const nameLease = new HeldLease({
+      ...leaseOptions(register, `place/${name}`, origin),
       onHeld: () => held.resolve(),
       onLost: () => void helper?.close(),
     });
     const late = setTimeout(
       () => held.reject(new ActivityError(`helper ${name} is already running`, { retryable: true })),
-      PLACE_WAIT_MS,
+      NAME_WAIT_MS,
     );
     const giveUp = (): void => held.reject(closed.reason);
     closed.addEventListener('abort', giveUp);
@@ -84,10 +84,10 @@ export class Helpers {
       this.#open.add(opened);
       void opened.closed.then(() => {
         this.#open.delete(opened);
-        place.release();
+        nameLease.release();
       });
     } catch (error) {
-      place.release();
+      nameLease.release();
       throw error;
     } finally {
       clearTimeout(late);

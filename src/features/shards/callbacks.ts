@@ -2,7 +2,7 @@
  * Calls the callbacks that a program passed to `openShard`, so that neither a throw nor a rejection reaches the host or ends the
  * process. Errors go to `onError`, or become process warnings.
  */
-import { messageOf, SkeinError } from '../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import type { ShardOptions } from './types.ts';
 
 export class Callbacks {
@@ -20,7 +20,7 @@ export class Callbacks {
       await callback();
     } catch (cause) {
       await this.report(
-        new SkeinError('callback-failed', `${name} of shard ${this.#shard} failed: ${messageOf(cause)}`, { cause }),
+        new SkeinError('callback-failed', `${name} of shard ${this.#shard} failed: ${errorMessage(cause)}`, { cause }),
       );
     }
   }
@@ -30,7 +30,7 @@ export class Callbacks {
     try {
       await Promise.resolve(this.#onError(error));
     } catch (thrown) {
-      process.emitWarning(`onError of shard ${this.#shard} failed (${messageOf(thrown)}) while handling: ${error.message}`);
+      process.emitWarning(`onError of shard ${this.#shard} failed (${errorMessage(thrown)}) while handling: ${error.message}`);
     }
   }
 }

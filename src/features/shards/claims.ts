@@ -6,7 +6,7 @@ import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { ActivityError, callAt } from '../../runtime/embedded/index.ts';
 
-export interface Claiming {
+export interface ClaimOptions {
   readonly register: Register;
   readonly entity: string;
   /** The holder's id. It is unique to this attempt, because an earlier attempt at the same request may still be stopping. */
@@ -24,7 +24,7 @@ export interface Claiming {
  * claim was lost, its result is discarded and the call rejects.
  */
 export async function underClaim<T>(
-  { register, entity, who, leaseMs, signal, closed }: Claiming,
+  { register, entity, who, leaseMs, signal, closed }: ClaimOptions,
   act: (token: number, signal: AbortSignal) => T | Promise<T>,
 ): Promise<T> {
   const lost = new AbortController();

@@ -32,7 +32,7 @@ export function watchHaltState(home: string, scopes: readonly string[], onChange
   const listener = (): void => onChange();
   listeners.add(listener);
   return {
-    isHalted: () => logOf(register)?.inForce(['global', ...scopes]).length !== 0,
+    isHalted: () => readHaltLog(register)?.inForce(['global', ...scopes]).length !== 0,
     close() {
       if (!listeners.delete(listener) || listeners.size > 0) return;
       stop();
@@ -46,24 +46,24 @@ function watch(path: string): Watched {
   const register = new HaltRegister({ path });
   const listeners = new Set<() => void>();
   let seen: number | null = null;
-  const look = (): void => {
-    const epoch = epochOf(register);
+  const checkEpoch = (): void => {
+    const epoch = readHaltEpoch(register);
     if (epoch === seen) return;
     seen = epoch;
     for (const listener of listeners) listener();
   };
-  const stop = pollHaltRecord(path, { register: () => register, polled: (hasNews) => void (hasNews && look()) });
+  const stop = pollHaltRecord(path, { register: () => register, polled: (hasNews) => void (hasNews && checkEpoch()) });
   const record = { register, listeners, stop };
   watched.set(path, record);
   return record;
 }
 
-function epochOf(register: HaltRegister): number {
-  return logOf(register)?.epoch ?? UNREADABLE;
+function readHaltEpoch(register: HaltRegister): number {
+  return readHaltLog(register)?.epoch ?? UNREADABLE;
 }
 
 /** Returns the halt log, or null if it cannot be read, or if it mirrors another machine's record and its lease has expired. */
-function logOf(register: HaltRegister): HaltLog | null {
+function readHaltLog(register: HaltRegister): HaltLog | null {
   try {
     const log = register.read();
     return register.heardAgo < LEASE_LIFE ? log : null;

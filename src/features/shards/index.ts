@@ -4,7 +4,7 @@ export { rankBids } from './core/index.ts';
 export { readShards, retireShard, type ShardReading, type ShardsReading } from './inspect.ts';
 export { capabilityOf, offer } from './offer.ts';
 export { openShard } from './open.ts';
-export { settingsOf as checkShardOptions } from './options.ts';
+export { resolveShardSettings as checkShardOptions } from './options.ts';
 export type { Shard } from './types.ts';
 export { SharedStateLimitError } from './shared-state.ts';
 export type {

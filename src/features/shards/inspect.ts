@@ -6,16 +6,16 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet } from '../../core/contracts/index.ts';
-import { messageOf } from '../../core/kernel/errors.ts';
+import { errorMessage } from '../../core/kernel/errors.ts';
 import { askHost } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { lookAtStore, readStore, type StoreReading } from '../../runtime/embedded/store/reading.ts';
+import { readStoreStatus, readStore, type StoreReading } from '../../runtime/embedded/store/reading.ts';
 import type { FleetView, HealthNode } from './core/index.ts';
 import { SharedState } from './shared-state.ts';
 
 const RETIRED_MS_MAX = 60_000; // twice the sum of the default drain times
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
 export interface ShardReading {
   /** The shard's name, or its host id if it was last opened by a release that did not store names. */
@@ -51,20 +51,20 @@ export interface ShardsReading {
 export async function readShards(home: string, group: string | null = null): Promise<ShardsReading> {
   const hosts = join(home, 'hosts');
   const tables = [fleet.SHARD_TABLE, fleet.NEED_TABLE, fleet.DUTY_TABLE, fleet.ENTITY_TABLE, fleet.ENDED_TABLE];
-  const only = tables.map((table) => [fleet.FLEET_ROOM, table] as const);
+  const only = tables.map((table) => [fleet.FLEET_ACTOR, table] as const);
   const stores: StoreReading[] = [];
   const unreadable: { path: string; detail: string }[] = [];
   for (const id of existsSync(hosts) ? readdirSync(hosts) : []) {
     const path = join(hosts, id, 'store.db');
     try {
-      if (!existsSync(path) || lookAtStore(path) === null) continue;
+      if (!existsSync(path) || readStoreStatus(path) === null) continue;
       const store = readStore(path, only);
       if (store.records.length > 0 && (group === null || store.realm === group)) stores.push(store);
     } catch (error) {
-      unreadable.push({ path, detail: messageOf(error) });
+      unreadable.push({ path, detail: errorMessage(error) });
     }
   }
-  const shards = (await Promise.all(stores.map((store) => readingOf(home, store)))).filter((shard) => shard !== null);
+  const shards = (await Promise.all(stores.map((store) => readShard(home, store)))).filter((shard) => shard !== null);
   const newest = new Map(stores.toSorted(byFreshness).map((store) => [store.realm, store]));
   const health = [...newest].flatMap(([realm, { records }]) => {
     const state = new SharedState();
@@ -76,14 +76,14 @@ export async function readShards(home: string, group: string | null = null): Pro
 
 /** Asks a running shard to retire, and waits until it has. */
 export async function retireShard(home: string, { name, address }: ShardReading, reason: string): Promise<Outcome<null>> {
-  const path = storeOf(home, address.slice(address.indexOf('/') + 1));
+  const path = storePath(home, address.slice(address.indexOf('/') + 1));
   const answer = await askHost(path, { verb: 'shard-retire', reason });
   if (typeof answer === 'string' || !answer.ok) {
     const why = typeof answer === 'string' ? answer : answer.detail;
     return refuse('refused', `${name} did not accept the command to retire`, [why], 'skein shards status');
   }
-  for (const until = Date.now() + RETIRED_MS_MAX; Date.now() < until; await after(LOOK_MS)) {
-    const { owner, records } = readStore(path, [[fleet.FLEET_ROOM, fleet.ENDED_TABLE]]);
+  for (const until = Date.now() + RETIRED_MS_MAX; Date.now() < until; await after(POLL_MS)) {
+    const { owner, records } = readStore(path, [[fleet.FLEET_ACTOR, fleet.ENDED_TABLE]]);
     if (owner !== null) continue;
     if (records.length > 0) return { ok: true, value: null };
     return refuse('refused', `${name} stopped before it had handed over its work`, [], 'reopen it to resume its requests');
@@ -91,27 +91,27 @@ export async function retireShard(home: string, { name, address }: ShardReading,
   return refuse('refused', `${name} is still retiring after ${RETIRED_MS_MAX / 1000} s`, [], 'skein shards status');
 }
 
-function storeOf(home: string, host: string): string {
+function storePath(home: string, host: string): string {
   return join(home, 'hosts', host, 'store.db');
 }
 
 /** Sorts the freshest store last: running shards after stopped ones, and then by the number of updates. */
 function byFreshness(a: StoreReading, b: StoreReading): number {
-  return Number(a.owner !== null) - Number(b.owner !== null) || updatesOf(a) - updatesOf(b);
+  return Number(a.owner !== null) - Number(b.owner !== null) || countUpdates(a) - countUpdates(b);
 }
 
-function updatesOf({ records }: StoreReading): number {
+function countUpdates({ records }: StoreReading): number {
   const entities = records.filter(({ table }) => table === fleet.ENTITY_TABLE);
   const versions = entities.flatMap(({ value }) => Object.values((JSON.parse(value) as fleet.EntityRecord).versions));
   return versions.reduce((sum, version) => sum + version, 0);
 }
 
-async function readingOf(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
+async function readShard(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
   const rows = (name: string): unknown[] => records.flatMap(({ table, value }) => (table === name ? [JSON.parse(value)] : []));
   const [stored] = rows(fleet.SHARD_TABLE) as fleet.ShardRecord[];
   const { name = host, kind = 'domain', scope = {}, capabilities = [], role, origin }: Partial<fleet.ShardRecord> = stored ?? {};
   if (origin !== undefined && owner === null) return null;
-  const answer = owner === null ? null : await askHost(storeOf(home, host), { verb: 'shard-status' });
+  const answer = owner === null ? null : await askHost(storePath(home, host), { verb: 'shard-status' });
   const live = typeof answer === 'object' && answer?.ok === true ? (answer['status'] as Omit<FleetView, 'shards'>) : null;
   const stopped = rows(fleet.ENDED_TABLE).length > 0 ? 'retired' : 'stopped';
   return {
@@ -119,7 +119,7 @@ async function readingOf(home: string, { realm, host, owner, records }: StoreRea
     fleet: realm,
     address: `host:${realm}/${host}`,
     ledger: stored === undefined ? `host/${host}` : `host/${realm}/${name}${origin === undefined ? '' : `-${origin.slice(-12)}`}`,
-    state: live === null ? (owner === null ? stopped : 'unresponsive') : stateOf(live),
+    state: live === null ? (owner === null ? stopped : 'unresponsive') : displayState(live),
     pid: owner,
     kind,
     scope,
@@ -134,6 +134,6 @@ async function readingOf(home: string, { realm, host, owner, records }: StoreRea
   };
 }
 
-function stateOf({ status, paused }: Pick<FleetView, 'status' | 'paused'>): ShardReading['state'] {
+function displayState({ status, paused }: Pick<FleetView, 'status' | 'paused'>): ShardReading['state'] {
   return status === 'ended' || status === 'retiring' ? 'retiring' : (paused ?? status);
 }

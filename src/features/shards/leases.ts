@@ -12,10 +12,10 @@ import { callAt } from '../../runtime/embedded/index.ts';
 const LEAD_MS = 4000; // the longest time without a leader after a crash; not shorter, because each renewal is a synced write
 const LEAD_GRACE_MS = 500;
 
-export function leaseOf(register: Register, key: string, who: string): Omit<HeldLeaseOptions, 'onHeld' | 'onLost'> {
+export function leaseOptions(register: Register, key: string, holder: string): Omit<HeldLeaseOptions, 'onHeld' | 'onLost'> {
   const now = (): number => performance.now();
   const wait = (ms: number, run: () => void): (() => void) => callAt(now, now() + ms, run);
-  return { register, key, who: `${who} ${randomUUID()}`, ttlMs: LEAD_MS, graceMs: LEAD_GRACE_MS, now, after: wait };
+  return { register, key, who: `${holder} ${randomUUID()}`, ttlMs: LEAD_MS, graceMs: LEAD_GRACE_MS, now, after: wait };
 }
 
 /**
@@ -31,15 +31,15 @@ export function standForLeader(host: OpenHost, fleetId: string): () => Promise<v
   let token = 0;
   let lease: HeldLease | null = null;
   // Fails only if the host has closed.
-  const say = (leads: boolean): void => void host.say(fleet.LeadIntent, { token, leads }).catch(() => {});
+  const notifyActor = (leads: boolean): void => void host.say(fleet.LeadIntent, { token, leads }).catch(() => {});
   const contend = (): void => {
     lease ??= new HeldLease({
-      ...leaseOf(host.register!, 'meta-loop', host.address),
+      ...leaseOptions(host.register!, 'meta-loop', host.address),
       onHeld(held) {
         token = held;
-        say(true);
+        notifyActor(true);
       },
-      onLost: () => say(false),
+      onLost: () => notifyActor(false),
     });
   };
   const queue = candidates.get(fleetId) ?? [];

@@ -2,7 +2,7 @@
  * Typed handlers for shards (long-lived worker processes), and the capability name under which they negotiate work for a
  * contract.
  */
-import { checkArgument, is, MessageFailedError, messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import { checkArgument, is, MessageFailedError, errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import { aContract, type Contract, type Validator } from '../../core/protocol/index.ts';
 import type { Offer, ShardWork } from './types.ts';
 
@@ -26,7 +26,7 @@ export function offer<T, R>(
   return {
     contract,
     async handler(work) {
-      const request = orReject(() => received(contract, work.input, `the request for ${contract.type}`));
+      const request = orReject(() => validateReceived(contract, work.input, `the request for ${contract.type}`));
       const result = (await handler(request, work)) ?? null;
       return orReject(() => (contract.result === null ? result : contract.result.parse(result)));
     },
@@ -44,7 +44,7 @@ export function capabilityOf(contract: Pick<Contract, 'type'>): string {
 }
 
 /** Validates a received value, applying the defaults unless a typed sender already has. Throws `InvalidDataError`. */
-export function received<T>(validator: Validator<T>, value: unknown, what: string): T {
+export function validateReceived<T>(validator: Validator<T>, value: unknown, what: string): T {
   return validator.check(value) ? value : validator.parse(value, what);
 }
 
@@ -53,6 +53,6 @@ export function orReject<T>(compute: () => T): T {
   try {
     return compute();
   } catch (cause) {
-    throw new MessageFailedError(messageOf(cause), { cause, reason: 'invalid' });
+    throw new MessageFailedError(errorMessage(cause), { cause, reason: 'invalid' });
   }
 }

@@ -5,16 +5,16 @@
 import { setMaxListeners } from 'node:events';
 import { resolve } from 'node:path';
 import { fleet } from '../../core/contracts/index.ts';
-import { messageOf, StorageError } from '../../core/kernel/index.ts';
+import { errorMessage, StorageError } from '../../core/kernel/index.ts';
 import type { HostCommands } from '../../platform/host-commands.ts';
 import { openHost } from '../../platform/open-host.ts';
 import type { ActivityIo } from '../../runtime/embedded/index.ts';
 import { Activation } from './activation.ts';
 import { Callbacks } from './callbacks.ts';
-import { FLEET_TIMING, FleetRoom } from './core/index.ts';
+import { FLEET_TIMING, FleetActor } from './core/index.ts';
 import { Helpers } from './autoscaling.ts';
 import { standForLeader } from './leases.ts';
-import { settingsOf } from './options.ts';
+import { resolveShardSettings } from './options.ts';
 import { Outcomes } from './outcomes.ts';
 import { OpenShard } from './shard.ts';
 import { SharedState } from './shared-state.ts';
@@ -34,7 +34,7 @@ export type { Entity, NeedAnswer, NeedOptions, Shard, ShardOptions, ShardPlan, S
  * await shard.retire();
  */
 export async function openShard(options: ShardOptions): Promise<Shard> {
-  const settings = settingsOf(options);
+  const settings = resolveShardSettings(options);
   const { realm, hostName, room, handlers, haltScopes } = settings;
   const { name, nats, role, onChange, onAlert, onActive } = options;
   const home = resolve(options.home);
@@ -62,8 +62,8 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     digestsSent: true,
     ...(options.retention === undefined ? {} : { retention: options.retention }),
     waitsForSpace: true,
-    rooms: [() => new FleetRoom(room)],
-    rules: [{ kind: 'effect', name: `${fleet.FLEET_ROOM}.*` }],
+    rooms: [() => new FleetActor(room)],
+    rules: [{ kind: 'effect', name: `${fleet.FLEET_ACTOR}.*` }],
     activities: {
       table: {
         [fleet.WORK_ACTIVITY]: async (call: fleet.WorkCall, io: ActivityIo) => runWork(call, io.signal, await opened.promise),
@@ -71,7 +71,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
           helpers.start(call, (await opened.promise).register, closing.signal),
       },
     },
-    commands: () => commandsOf(opened.promise, callbacks),
+    commands: () => shardCommands(opened.promise, callbacks),
     onCommitted(writes, loaded) {
       outcomes.apply(writes, loaded);
       state.apply(writes, loaded);
@@ -81,7 +81,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     },
     onAlert: (alert) => void callbacks.call('onAlert', () => onAlert?.(alert)),
     onFailed(cause) {
-      void callbacks.report(new StorageError(`shard ${name} has stopped: ${messageOf(cause)}`, { cause }));
+      void callbacks.report(new StorageError(`shard ${name} has stopped: ${errorMessage(cause)}`, { cause }));
       void opened.promise.then(({ shard }) => shard.close());
     },
   });
@@ -127,7 +127,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
 }
 
 /** Returns the handlers for the requests that `skein shards` sends over the host's command socket. */
-function commandsOf(opened: Promise<WorkContext>, callbacks: Callbacks): HostCommands {
+function shardCommands(opened: Promise<WorkContext>, callbacks: Callbacks): HostCommands {
   return {
     async 'shard-status'() {
       const { shards: _shards, ...status } = await (await opened).shard.status();

@@ -10,9 +10,9 @@ import {
   TIMER_MS_MAX,
 } from '../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
-import { aContract, isHaltScope, isToken, subjectOf, withAncestors } from '../../core/protocol/index.ts';
-import { aRetention } from '../../runtime/embedded/store/retention.ts';
-import { type AccessRequirement, type FleetRoomOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
+import { aContract, isHaltScope, isToken, formatSubject, withAncestors } from '../../core/protocol/index.ts';
+import { retentionRule } from '../../runtime/embedded/store/retention.ts';
+import { type AccessRequirement, type FleetActorOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
 import { capabilityOf } from './offer.ts';
 import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';
 
@@ -52,7 +52,7 @@ const SHARD: OptionRules<ShardOptions> = {
   peers: is.recordOf(is.shape({ trust: aTrustLevel, authorities: is.listOf(anId) })),
   requires: is.recordOf(is.shape({ trust: aTrustLevel, authority: anId })),
   haltScopes: is.listOf(is.rule('a halt scope, such as client/acme', (one) => typeof one === 'string' && isHaltScope(one))),
-  retention: aRetention,
+  retention: retentionRule,
   onActive: is.function,
   onChange: is.function,
   onAlert: is.function,
@@ -77,14 +77,14 @@ export interface ShardSettings {
   readonly realm: string;
   /** The name of its host. */
   readonly hostName: string;
-  readonly room: FleetRoomOptions;
+  readonly room: FleetActorOptions;
   readonly handlers: ReadonlyMap<string, WorkHandler>;
   /** The halt scopes that cover the shard besides `global`. Automatic halts use the first. */
   readonly haltScopes: readonly string[];
 }
 
 /** Validates the options and derives the shard's settings. Throws `InvalidOptionError`. */
-export function settingsOf(options: ShardOptions): ShardSettings {
+export function resolveShardSettings(options: ShardOptions): ShardSettings {
   checkOptions<ShardOptions>('openShard', options, SHARD);
   const { name, kind = 'domain', origin, role, fleet: realm = 'fleet' } = options;
   const atOnce = options.concurrency ?? options.atOnce;
@@ -92,20 +92,20 @@ export function settingsOf(options: ShardOptions): ShardSettings {
     throw new InvalidOptionError(
       `shard ${name}: "concurrency" and its deprecated alias "atOnce" have different values; remove "atOnce"`,
     );
-  const handlers = handlersOf(options);
+  const handlers = collectHandlers(options);
   // Helper names are reused, possibly on different machines with different keys, so the host name includes the origin.
   const hostName = origin === undefined ? name : `${name}-${origin.slice(-12)}`;
   const grants = Object.entries(options.peers ?? {}).map(([peer, grant]) => [hostAddress(realm, peer), defined(grant)] as const);
-  const room: FleetRoomOptions = {
+  const room: FleetActorOptions = {
     me: hostAddress(realm, hostName),
     name,
     kind,
     scope: { ...options.scope },
     capabilities: [...handlers.keys()],
-    group: subjectOf(realm, 'group', 'shards'),
+    group: formatSubject(realm, 'group', 'shards'),
     timing: defined(options.timing ?? {}),
     growth: defined(options.growth ?? {}),
-    access: { grants: new Map(grants), requirements: requirementsOf(options, handlers) },
+    access: { grants: new Map(grants), requirements: collectRequirements(options, handlers) },
     ...(atOnce === undefined ? {} : { atOnce }),
     ...(origin === undefined ? {} : { origin }),
     ...(role === undefined ? {} : { role }),
@@ -115,7 +115,7 @@ export function settingsOf(options: ShardOptions): ShardSettings {
   return { realm, hostName, room, handlers, haltScopes: [...new Set(scopes)] };
 }
 
-function handlersOf({ name, work = {}, offers = [] }: ShardOptions): ReadonlyMap<string, WorkHandler> {
+function collectHandlers({ name, work = {}, offers = [] }: ShardOptions): ReadonlyMap<string, WorkHandler> {
   const handlers = new Map(Object.entries(work));
   for (const capability of handlers.keys())
     if (!fleet.CAPABILITY.test(capability))
@@ -134,7 +134,7 @@ function handlersOf({ name, work = {}, offers = [] }: ShardOptions): ReadonlyMap
  * Returns the access requirements by capability. One that matches no handler is rejected, because a typo would leave the
  * capability unguarded.
  */
-function requirementsOf(
+function collectRequirements(
   { name, offers = [], requires = {} }: ShardOptions,
   handlers: ShardSettings['handlers'],
 ): ReadonlyMap<string, AccessRequirement> {

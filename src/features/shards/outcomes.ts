@@ -29,7 +29,7 @@ export class Outcomes {
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#ends.clear();
     for (const { room, table, key, value } of writes) {
-      if (room !== fleet.FLEET_ROOM || table !== fleet.NEED_TABLE) continue;
+      if (room !== fleet.FLEET_ACTOR || table !== fleet.NEED_TABLE) continue;
       if (value === null) this.#ends.delete(key);
       else this.#set(key, (JSON.parse(value) as { readonly end: fleet.NeedEnd | null }).end);
     }
@@ -46,7 +46,7 @@ export class Outcomes {
   }
 
   /** Resolves with the request's outcome, or with null if the signal aborts first. */
-  endOf(id: string, signal: AbortSignal | undefined): Promise<RequestEnd | null> {
+  waitForEnd(id: string, signal: AbortSignal | undefined): Promise<RequestEnd | null> {
     const known = this.#ends.get(id);
     if (known !== null) return Promise.resolve(known ?? FORGOTTEN);
     if (signal?.aborted === true) return Promise.resolve(null);

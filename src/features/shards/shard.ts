@@ -16,16 +16,16 @@ import {
   is,
   isId,
   type Json,
-  messageOf,
+  errorMessage,
   sha256Hex,
 } from '../../core/kernel/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import { type Contract, isContract } from '../../core/protocol/index.ts';
 import type { Activation } from './activation.ts';
 import type { Callbacks } from './callbacks.ts';
-import { checksumOf, ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';
+import { requestChecksum, ENTITY_CHARS_MAX, type FleetView, HEALTH_NODE, type HealthNode, type HealthStatus } from './core/index.ts';
 import type { Helpers } from './autoscaling.ts';
-import { capabilityOf, received } from './offer.ts';
+import { capabilityOf, validateReceived } from './offer.ts';
 import { aCapability, anEntityType, anId, FILTER_RULES, HEALTH_RULES, NEED_RULES, SHARE_RULES } from './options.ts';
 import type { Outcomes } from './outcomes.ts';
 import { SCOPE_FIELD, type SharedState, SharedStateLimitError } from './shared-state.ts';
@@ -39,11 +39,11 @@ import type {
   Shard,
   ShareOptions,
 } from './types.ts';
-import { jsonOf, type Values } from './values.ts';
+import { toStrictJson, type Values } from './values.ts';
 
 const WITHIN_MS = 10 * 60_000;
-const SETTLING_MS = 20;
-const DELIVERED_MS = 10_000; // how long a retired shard waits for its outbox to drain: enough for two redeliveries
+const POLL_MS = 20;
+const OUTBOX_DRAIN_MS = 10_000; // how long a retired shard waits for its outbox to drain: enough for two redeliveries
 const KEY_CHARS_MAX = 1024; // the limit for an envelope's idempotency key
 const REASON_CHARS_MAX = 200;
 const SHARED_DEPTH_MAX = 48; // leaves room for the message and the record around a value
@@ -87,7 +87,7 @@ export class OpenShard implements Shard {
     this.address = parts.host.address;
     this.closed = this.#closed.promise;
     this.#parts = parts;
-    void parts.retired.then(() => this.#leave());
+    void parts.retired.then(() => this.#drainAndClose());
   }
 
   async scrub(): Promise<void> {
@@ -108,7 +108,7 @@ export class OpenShard implements Shard {
     const { urgency = 'medium', entity, scope, withinMs = WITHIN_MS, key, signal, correlation, caller } = options;
     const named = contract?.type ?? capability;
     const label = `the input of ${named}`;
-    const json = jsonOf(contract === null ? input : contract.parse(input, label), label);
+    const json = toStrictJson(contract === null ? input : contract.parse(input, label), label);
     const optional = copyJson({ entity_id: entity, scope, correlation, caller }, 'the options') as Partial<fleet.Asked>;
     const cancelled = (): Error => new CancelledError(`the request for ${named} was cancelled`, { cause: signal?.reason });
     if (signal?.aborted === true) throw cancelled();
@@ -119,19 +119,19 @@ export class OpenShard implements Shard {
     const answer = await this.#ask({ need_type: capability, input: stored, urgency, within_ms: withinMs, ...optional }, key);
     const { id } = answer;
     if (id === undefined) return { ok: false, code: answer.code ?? 'closed', detail: answer.refused! };
-    const end = await outcomes.endOf(id, signal);
+    const end = await outcomes.waitForEnd(id, signal);
     if (end === null) {
       // Another caller with the same key may still want the result.
-      if (!outcomes.isAwaited(id)) await this.#say(fleet.CancelIntent, { request_id: id }).catch(ignoreClosed);
+      if (!outcomes.isAwaited(id)) await this.#sendToActor(fleet.CancelIntent, { request_id: id }).catch(ignoreClosed);
       throw cancelled();
     }
     if (end.status === 'failed') return { ok: false, code: end.code ?? 'failed', detail: end.detail };
     const result = await values.load(end.result);
     const expected = contract?.result ?? null;
     try {
-      return { ok: true, result: expected === null ? result : received(expected, result, `the result of ${named}`), by: end.by };
+      return { ok: true, result: expected === null ? result : validateReceived(expected, result, `the result of ${named}`), by: end.by };
     } catch (error) {
-      return { ok: false, code: 'rejected', detail: messageOf(error) };
+      return { ok: false, code: 'rejected', detail: errorMessage(error) };
     }
   }
 
@@ -147,13 +147,13 @@ export class OpenShard implements Shard {
     const { type = 'entity', scope }: ShareOptions = typeof options === 'string' ? { type: options } : options;
     const what = `the update of ${entity}`;
     const fields = copyJson(changes, what) as Record<string, Json> | null;
-    if (depthOf(fields) > SHARED_DEPTH_MAX)
+    if (nestingDepth(fields) > SHARED_DEPTH_MAX)
       throw new InvalidDataError(`${what} is nested more than ${SHARED_DEPTH_MAX} levels deep`);
     if (JSON.stringify(fields).length > ENTITY_CHARS_MAX)
       throw new SharedStateLimitError(`${what} is longer than ${ENTITY_CHARS_MAX} characters, the limit of an entity`);
     if (fields !== null && scope !== undefined) fields[SCOPE_FIELD] = { ...scope };
     const update: fleet.Shared = { entity_type: type, entity_id: entity, ...(fields === null ? {} : { changes: fields }) };
-    const { refused } = (await this.#say(fleet.ShareIntent, update)) as { readonly refused?: string };
+    const { refused } = (await this.#sendToActor(fleet.ShareIntent, update)) as { readonly refused?: string };
     if (refused !== undefined) throw new SharedStateLimitError(refused);
   }
 
@@ -189,14 +189,14 @@ export class OpenShard implements Shard {
   }
 
   async status(): Promise<FleetView> {
-    return structuredClone((await this.#parts.host.ask(fleet.FLEET_ROOM, null)) as FleetView);
+    return structuredClone((await this.#parts.host.ask(fleet.FLEET_ACTOR, null)) as FleetView);
   }
 
   async retire(reason = 'retired by the program'): Promise<void> {
     checkArgument('retire', 'reason', reason, is.matching(/^.{1,200}$/s, `1 to ${REASON_CHARS_MAX} characters`));
     if (!this.#isClosing) {
       await this.#parts.helpers.retire(reason);
-      await this.#say(fleet.RetireIntent, { reason }).catch(ignoreClosed);
+      await this.#sendToActor(fleet.RetireIntent, { reason }).catch(ignoreClosed);
     }
     await this.closed;
   }
@@ -224,14 +224,14 @@ export class OpenShard implements Shard {
   }
 
   /** Sends a message to the shard's actor and returns its reply. Rejects with `ClosedError` as soon as the shard closes. */
-  #say<T>(contract: Contract<T>, data: T, spoken?: Parameters<OpenHost['say']>[2]): Promise<Json> {
+  #sendToActor<T>(contract: Contract<T>, data: T, envelopeFields?: Parameters<OpenHost['say']>[2]): Promise<Json> {
     const { host, closing } = this.#parts;
     return new Promise((resolve, reject) => {
       const onClose = (): void => reject(new ClosedError(`${this.name} is closed: reopen it, or use another shard`));
       if (this.#isClosing) return onClose();
       closing.signal.addEventListener('abort', onClose);
       void host
-        .say<unknown>(contract, data, spoken)
+        .say<unknown>(contract, data, envelopeFields)
         .then(resolve, reject)
         .finally(() => closing.signal.removeEventListener('abort', onClose));
     });
@@ -242,35 +242,35 @@ export class OpenShard implements Shard {
    * request was halted or cancelled, this retries with a key derived from it. Every caller follows the same chain of keys, so
    * they still share one request.
    */
-  async #ask(asked: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
+  async #ask(request: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
     const id = randomBytes(16).toString('hex') as Id;
-    const { correlation } = asked;
-    const spoken = {
+    const { correlation } = request;
+    const envelopeFields = {
       id,
-      idempotencyKey: sayable(key ?? id),
+      idempotencyKey: toEnvelopeKey(key ?? id),
       ...(correlation !== undefined && isId(correlation) ? { correlation } : {}),
     };
     this.#parts.activation.refresh();
-    const answer = (await this.#say(fleet.AskIntent, asked, spoken).catch(ignoreClosed)) as AskAnswer | undefined;
+    const answer = (await this.#sendToActor(fleet.AskIntent, request, envelopeFields).catch(ignoreClosed)) as AskAnswer | undefined;
     if (answer === undefined) return { refused: this.#pendingDetail };
     if (answer.message === id) return answer;
-    if (answer.id === undefined) return this.#ask(asked, `after ${answer.message}`);
-    if (this.#parts.outcomes.isReleased(answer.id)) return this.#ask(asked, `after ${answer.id}`);
-    if (answer.checksum !== undefined && answer.checksum !== checksumOf(asked)) {
+    if (answer.id === undefined) return this.#ask(request, `after ${answer.message}`);
+    if (this.#parts.outcomes.isReleased(answer.id)) return this.#ask(request, `after ${answer.id}`);
+    if (answer.checksum !== undefined && answer.checksum !== requestChecksum(request)) {
       const why = `request ${answer.id} has its idempotency key, but a different capability, entity or input`;
-      process.emitWarning(`a request for ${asked.need_type} gets the answer to another: ${why}`, 'SkeinWarning');
+      process.emitWarning(`a request for ${request.need_type} gets the answer to another: ${why}`, 'SkeinWarning');
     }
     return answer;
   }
 
-  async #leave(): Promise<void> {
-    for (const until = Date.now() + DELIVERED_MS; Date.now() < until && (await this.#owes());) await after(SETTLING_MS);
+  async #drainAndClose(): Promise<void> {
+    for (const until = Date.now() + OUTBOX_DRAIN_MS; Date.now() < until && (await this.#hasPendingMessages());) await after(POLL_MS);
     await this.close();
   }
 
-  async #owes(): Promise<boolean> {
+  async #hasPendingMessages(): Promise<boolean> {
     // The host has closed.
-    const outbox = await this.#parts.host.ask(own.HOST_ROOM, { kind: 'outbox' }).catch(() => ({ peers: [] }));
+    const outbox = await this.#parts.host.ask(own.HOST_ACTOR, { kind: 'outbox' }).catch(() => ({ peers: [] }));
     const { peers } = outbox as { readonly peers: readonly { readonly pending: number }[] };
     return !this.#isClosing && peers.some(({ pending }) => pending > 0);
   }
@@ -281,12 +281,12 @@ function ignoreClosed(error: unknown): void {
 }
 
 /** Returns the key, or its hash if it is too long or has characters that an envelope cannot carry. */
-function sayable(key: string): string {
+function toEnvelopeKey(key: string): string {
   const fits = key.length <= KEY_CHARS_MAX && key.isWellFormed() && !/\p{Cc}/u.test(key);
   return fits ? key : `sha256 ${sha256Hex(JSON.stringify(key))}`;
 }
 
-function depthOf(value: Json): number {
+function nestingDepth(value: Json): number {
   if (typeof value !== 'object' || value === null) return 0;
-  return 1 + Object.values(value).reduce<number>((most, each) => Math.max(most, depthOf(each)), 0);
+  return 1 + Object.values(value).reduce<number>((most, each) => Math.max(most, nestingDepth(each)), 0);
 }

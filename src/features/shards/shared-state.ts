@@ -35,18 +35,18 @@ export class SharedState {
 
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     for (const { room, table, key, value } of writes) {
-      if (room !== fleet.FLEET_ROOM || table !== fleet.ENTITY_TABLE || value === null) continue;
+      if (room !== fleet.FLEET_ACTOR || table !== fleet.ENTITY_TABLE || value === null) continue;
       const record = JSON.parse(value) as fleet.EntityRecord;
-      const [before, entity] = [this.#entities.get(key), entityOf(key, record)];
+      const [before, entity] = [this.#entities.get(key), toEntity(key, record)];
       this.#entities.set(key, entity);
       this.#versions.set(key, record.versions);
-      for (const look of this.#awaiting.get(key) ?? []) look();
+      for (const check of this.#awaiting.get(key) ?? []) check();
       if (loaded) continue;
       // The previous scope counts too: a subscriber learns that an entity was deleted or has left its scope.
-      const concerned = [...this.#subscriptions].filter(
+      const matching = [...this.#subscriptions].filter(
         ({ filter }) => matches(entity, filter) || (before !== undefined && matches(before, filter)),
       );
-      for (const each of concerned) if (this.#subscriptions.has(each)) each.notify(structuredClone(entity));
+      for (const each of matching) if (this.#subscriptions.has(each)) each.notify(structuredClone(entity));
     }
   }
 
@@ -70,29 +70,29 @@ export class SharedState {
   health(): readonly HealthNode[] {
     const reports = this.entities({ type: HEALTH_NODE }).map((entity) => ({
       id: entity.id,
-      statuses: valuesOf(entity, 'status'),
-      dependencies: valuesOf(entity, 'depends_on'),
+      statuses: fieldValues(entity, 'status'),
+      dependencies: fieldValues(entity, 'depends_on'),
     }));
     return rollUpHealth(reports);
   }
 
   /** Returns the entity's version vector: the latest version received from each shard. */
-  versionsOf(id: string): Versions {
+  versionVector(id: string): Versions {
     return this.#versions.get(id) ?? {};
   }
 
   /** Resolves when the entity's version vector covers `versions`. */
-  reaches(id: string, versions: Versions): Promise<void> {
+  waitForVersions(id: string, versions: Versions): Promise<void> {
     return new Promise((resolve) => {
       const waiting = this.#awaiting.get(id) ?? new Set();
-      const look = (): void => {
-        if (!covers(this.versionsOf(id), versions)) return;
-        waiting.delete(look);
+      const check = (): void => {
+        if (!covers(this.versionVector(id), versions)) return;
+        waiting.delete(check);
         if (waiting.size === 0) this.#awaiting.delete(id);
         resolve();
       };
-      this.#awaiting.set(id, waiting.add(look));
-      look();
+      this.#awaiting.set(id, waiting.add(check));
+      check();
     });
   }
 }
@@ -109,12 +109,12 @@ function matches(entity: Entity, { type = entity.type, scope = {} }: EntityFilte
   return type === entity.type && Object.entries(scope).every(([label, value]) => entity.scope?.[label] === value);
 }
 
-function valuesOf({ values, conflicts }: Entity, field: string): readonly Json[] {
+function fieldValues({ values, conflicts }: Entity, field: string): readonly Json[] {
   return conflicts[field]?.map(({ value }) => value) ?? [values[field] ?? null];
 }
 
 /** Converts a stored record. A field's `said` lists its current values, of which there are several after concurrent writes. */
-function entityOf(id: string, { type, fields }: fleet.EntityRecord): Entity {
+function toEntity(id: string, { type, fields }: fleet.EntityRecord): Entity {
   const values: Record<string, Json> = {};
   const conflicts: Record<string, Entity['conflicts'][string]> = {};
   for (const [name, { said }] of Object.entries(fields)) {

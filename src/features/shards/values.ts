@@ -9,7 +9,7 @@ import { fleet } from '../../core/contracts/index.ts';
 import {
   copyJson,
   InvalidDataError,
-  messageOf,
+  errorMessage,
   PAYLOAD_BYTES_MAX,
   PayloadTooLargeError,
   StorageError,
@@ -25,7 +25,7 @@ const SWEEP_MS = 60_000;
  *
  * @throws InvalidDataError
  */
-export function jsonOf(value: unknown, what: string): string {
+export function toStrictJson(value: unknown, what: string): string {
   try {
     const text = JSON.stringify(value, (_key, part: unknown) => {
       const isLost = typeof part === 'number' ? !Number.isFinite(part) : [Map, Set, Promise].some((kind) => part instanceof kind);
@@ -36,7 +36,7 @@ export function jsonOf(value: unknown, what: string): string {
     return text;
   } catch (cause) {
     copyJson(value, what); // throws a more precise error, with the path of the bad value
-    throw new InvalidDataError(`${what} is not JSON: ${messageOf(cause)}`, { cause });
+    throw new InvalidDataError(`${what} is not JSON: ${errorMessage(cause)}`, { cause });
   }
 }
 
@@ -68,7 +68,7 @@ export class Values {
       await syncPath(this.#directory);
     } catch (cause) {
       await rm(path, { force: true }).catch(() => {});
-      throw new StorageError(`${what} could not be written to ${this.#directory}: ${messageOf(cause)}`, { cause });
+      throw new StorageError(`${what} could not be written to ${this.#directory}: ${errorMessage(cause)}`, { cause });
     }
     return `file:${name}`;
   }
@@ -79,7 +79,7 @@ export class Values {
     if (name === undefined) return JSON.parse(text);
     const path = join(this.#directory, name);
     const json = await readFile(path, 'utf8').catch((cause: unknown) => {
-      throw new StorageError(`a large value cannot be read: ${messageOf(cause)}`, { cause, code: 'blob-missing' });
+      throw new StorageError(`a large value cannot be read: ${errorMessage(cause)}`, { cause, code: 'blob-missing' });
     });
     if (hash('sha256', json) !== digest) throw new StorageError(`${path} does not match its hash`, { code: 'blob-damaged' });
     return JSON.parse(json);

@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
 import { fleet } from '../../core/contracts/index.ts';
-import { CancelledError, MessageFailedError, messageOf, PayloadTooLargeError } from '../../core/kernel/index.ts';
+import { CancelledError, MessageFailedError, errorMessage, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import type { RecordWrite, Register, Registered } from '../../core/ports/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/index.ts';
 import type { Activation } from './activation.ts';
@@ -14,13 +14,13 @@ import { underClaim } from './claims.ts';
 import { orReject } from './offer.ts';
 import { covers, type SharedState, type Versions } from './shared-state.ts';
 import type { Shard, WorkHandler } from './types.ts';
-import { jsonOf, type Values } from './values.ts';
+import { toStrictJson, type Values } from './values.ts';
 
 /**
  * The longest wait for earlier handlers' updates to an entity. If their shard has died, they arrive only when it is back, and may
  * then conflict.
  */
-const HEARD_MS = 3000;
+const REPLICATION_WAIT_MS = 3000;
 
 export interface WorkContext {
   readonly shard: Shard;
@@ -55,13 +55,13 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
   const what = `the result of ${call.capability}`;
   try {
     const result = await context.activation.underRole(signal, (stop, roleFence) => callHandler(call, stop, roleFence, context));
-    const json = orReject(() => jsonOf(result ?? null, what));
+    const json = orReject(() => toStrictJson(result ?? null, what));
     return await context.values.store(json, what, 0).catch((cause: unknown) => {
       throw cause instanceof PayloadTooLargeError ? new MessageFailedError(cause.message, { cause }) : cause;
     });
   } catch (cause) {
     if (cause instanceof InterruptedError) throw cause;
-    throw new ActivityError(messageOf(cause).toWellFormed(), { retryable: !isFinal(cause), cause });
+    throw new ActivityError(errorMessage(cause).toWellFormed(), { retryable: !isFinal(cause), cause });
   } finally {
     if (context.running.get(call.request) === cancel) context.running.delete(call.request);
   }
@@ -105,7 +105,7 @@ async function callHandler(
   if (entity === null) return run(fence, signal);
   signal.throwIfAborted();
   const claim = { register, entity, who: `${shard.address} ${randomUUID()}`, leaseMs, signal, closed };
-  return underClaim(claim, (token, stop) => afterOthers(entity, register, state, () => run(token, stop)));
+  return underClaim(claim, (token, stop) => afterEarlierUpdates(entity, register, state, () => run(token, stop)));
 }
 
 /**
@@ -113,20 +113,20 @@ async function callHandler(
  * slower than the handover of a claim, so each holder leaves the entity's version vector in the coordination store, under
  * `said/<entity>`, for the next one to wait for.
  */
-async function afterOthers<T>(entity: string, register: Register, state: SharedState, act: () => T | Promise<T>): Promise<T> {
+async function afterEarlierUpdates<T>(entity: string, register: Register, state: SharedState, act: () => T | Promise<T>): Promise<T> {
   const key = `said/${entity}`;
-  const before = await new Promise<Registered | null>((resolve, reject) =>
+  const stored = await new Promise<Registered | null>((resolve, reject) =>
     register.read(key, (error, entry) => (error === null ? resolve(entry) : reject(error))),
   );
-  const said = before === null ? {} : (JSON.parse(before.value) as Versions);
-  await Promise.race([state.reaches(entity, said), after(HEARD_MS, undefined, { ref: false })]);
+  const required = stored === null ? {} : (JSON.parse(stored.value) as Versions);
+  await Promise.race([state.waitForVersions(entity, required), after(REPLICATION_WAIT_MS, undefined, { ref: false })]);
   try {
     return await act();
   } finally {
-    const now = state.versionsOf(entity);
+    const current = state.versionVector(entity);
     // The compare-and-swap fails if this handler has lost its claim and a later holder has written, so stale versions never
     // replace newer ones.
-    if (!covers(said, now))
-      await new Promise<void>((resolve) => register.swap(key, before?.revision ?? 0, JSON.stringify(now), () => resolve()));
+    if (!covers(required, current))
+      await new Promise<void>((resolve) => register.swap(key, stored?.revision ?? 0, JSON.stringify(current), () => resolve()));
   }
 }

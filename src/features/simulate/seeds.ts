@@ -7,13 +7,13 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import type { Crypto } from '../../core/protocol/index.ts';
 import { openCrypto } from '../../runtime/embedded/index.ts';
-import { type SimulationResult, spine } from '../../runtime/simulation/index.ts';
+import { type SimulationResult, referenceFleet } from '../../runtime/simulation/index.ts';
 
-export type FleetRequest = spine.FleetRequest;
-export type FleetOptions = spine.FleetOptions;
-export type FaultClass = spine.FaultClass;
+export type FleetRequest = referenceFleet.FleetRequest;
+export type FleetOptions = referenceFleet.FleetOptions;
+export type FaultClass = referenceFleet.FaultClass;
 /** Bugs that a test plants on purpose, to show that the checkers find them. */
-export type FleetPlant = spine.FleetPlant;
+export type FleetPlant = referenceFleet.FleetBugInjection;
 
 export interface SimulatedSeed {
   readonly seed: string;
@@ -31,7 +31,7 @@ export interface SimulatedFailure {
 }
 
 /** The modules whose code determines the result of a simulation. */
-const DECIDING = [
+const SIMULATED_MODULES = [
   'core/kernel',
   'core/structures',
   'core/protocol',
@@ -47,10 +47,10 @@ const DECIDING = [
  */
 export function simulatedCode(): string {
   const hash = createHash('sha256');
-  for (const room of DECIDING) {
-    const directory = new URL(`../../${room}/`, import.meta.url);
+  for (const modulePath of SIMULATED_MODULES) {
+    const directory = new URL(`../../${modulePath}/`, import.meta.url);
     for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).toSorted())
-      if (/(?<!\.test|\.d)\.[jt]s$/.test(name)) hash.update(`${room}/${name}\n`).update(readFileSync(new URL(name, directory)));
+      if (/(?<!\.test|\.d)\.[jt]s$/.test(name)) hash.update(`${modulePath}/${name}\n`).update(readFileSync(new URL(name, directory)));
   }
   return hash.digest('hex').slice(0, 12);
 }
@@ -61,8 +61,8 @@ export async function simulationCrypto(): Promise<Crypto> {
 }
 
 export function simulateSeed(request: FleetRequest, trace = false, plant: FleetPlant = {}, crypto?: Crypto): SimulatedSeed {
-  const options = spine.drawFleet(request);
-  const result = spine.runFleet(options, plant, { trace, ...(crypto === undefined ? {} : { crypto }) });
+  const options = referenceFleet.drawFleet(request);
+  const result = referenceFleet.runFleet(options, plant, { trace, ...(crypto === undefined ? {} : { crypto }) });
   return { seed: request.seed, options, result };
 }
 
@@ -71,10 +71,10 @@ export function shrinkSeed(
   failed: SimulationResult,
   plant: () => FleetPlant = () => ({}),
 ): SimulatedFailure {
-  const shrunk = spine.shrinkFleet(request, failed, (smaller) => simulateSeed(smaller, false, plant()).result);
+  const shrunk = referenceFleet.shrinkFleet(request, failed, (smaller) => simulateSeed(smaller, false, plant()).result);
   return {
-    command: spine.commandOf(shrunk.request),
-    options: spine.drawFleet(shrunk.request),
+    command: referenceFleet.reproductionCommand(shrunk.request),
+    options: referenceFleet.drawFleet(shrunk.request),
     result: shrunk.result,
     runs: shrunk.runs,
   };

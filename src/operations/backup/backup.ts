@@ -11,32 +11,32 @@ import { StoreError } from '../../core/ports/index.ts';
 import {
   ActivityError,
   direct,
-  identityOf,
-  lookAtStore,
-  masterOf,
+  readProcessIdentity,
+  readStoreStatus,
+  deriveMasterKey,
   type Places,
-  placesOf,
+  repositoryPlaces,
   readStore,
   readWitness,
   sealAtRest,
 } from '../../runtime/embedded/index.ts';
 import { bundleRefs, workingTrees } from '../../features/run/adapters/index.ts';
-import { ArchiveError, ArchiveWriter, copyDatabase, type Found, partsIn } from './io/index.ts';
+import { ArchiveError, ArchiveWriter, copyDatabase, type StateFile, listStateFiles } from './io/index.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewOf } from '../../features/run/projection.ts';
+import { viewFromRecords } from '../../features/run/projection.ts';
 import type { FleetLedgers } from '../ledger/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { KEY_FILE } from '../../runtime/embedded/store/encryption.ts';
-import { type BackupSite, siteOf } from './site.ts';
-import { judged, storesOf } from '../ledger/verify-all.ts';
+import { type BackupSite, findBackupSite } from './site.ts';
+import { verifyNamedLedger, findLedgerStores } from '../ledger/verify-all.ts';
 
 export const BUNDLE = 'skein.bundle';
 export const KEYS = 'keys.sealed';
-const SEALING = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
+const ENCRYPTION_KEY_FILE = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
 const TRIES_MAX = 3; // an attempt can fail because a starting run deletes old ones
 
 /** The manifest's description of the backup as a whole. */
-export interface BackupSays {
+export interface BackupManifest {
   readonly schema: 'skein.backup.v1';
   readonly skein: string;
   readonly at: string;
@@ -51,7 +51,7 @@ export interface BackupSays {
   readonly left: readonly { readonly path: string; readonly why: string }[];
 }
 
-export interface BackupReport extends BackupSays {
+export interface BackupReport extends BackupManifest {
   readonly file: string;
   readonly bytes: number;
   readonly sha256: string;
@@ -69,8 +69,8 @@ export interface BackupOptions {
 
 export async function backUp(repository: string, options: BackupOptions): Promise<Outcome<BackupReport>> {
   const { file } = options;
-  const site = await siteOf(repository, options.home);
-  const places = placesOf(site.top, process.env, site.home);
+  const site = await findBackupSite(repository, options.home);
+  const places = repositoryPlaces(site.top, process.env, site.home);
   if (!existsSync(places.home))
     return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
   if (existsSync(file))
@@ -107,11 +107,11 @@ export async function backUp(repository: string, options: BackupOptions): Promis
 function clearStagings(home: string): void {
   for (const name of readdirSync(home)) {
     const pid = Number(/^backup-(\d+)$/.exec(name)?.[1] ?? 0);
-    if (pid > 0 && (pid === process.pid || identityOf(pid) === null)) rmSync(join(home, name), { recursive: true, force: true });
+    if (pid > 0 && (pid === process.pid || readProcessIdentity(pid) === null)) rmSync(join(home, name), { recursive: true, force: true });
   }
 }
 
-type Step = Found | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
+type Step = StateFile | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
 
 class Backup {
   readonly #places: Places;
@@ -120,14 +120,14 @@ class Backup {
   readonly #repository: string;
   readonly #hasGit: boolean;
   readonly #options: BackupOptions;
-  readonly #ledgers: BackupSays['ledgers'][number][] = [];
-  readonly #left: BackupSays['left'][number][] = [];
+  readonly #ledgers: BackupManifest['ledgers'][number][] = [];
+  readonly #leftOut: BackupManifest['left'][number][] = [];
   /** The branch tips that the ledgers of live runs record. The actual branch may have advanced by the time it is read. */
   readonly #tips = new Map<string, string>();
-  /** The result of `#from` for each store that was copied early, before its blobs. */
-  readonly #ahead = new Map<string, string | Uint8Array | null>();
+  /** The result of `#sourceFor` for each store that was copied early, before its blobs. */
+  readonly #copiedEarly = new Map<string, string | Uint8Array | null>();
   /** The encryption key files as they were before any store was copied. If one changes, it may not decrypt its store's copy. */
-  readonly #sealing = new Map<string, Buffer>();
+  readonly #encryptionKeys = new Map<string, Buffer>();
   #witnessed: readonly string[] = [];
   /** Whether two related parts were copied at inconsistent times. */
   #isTorn = false;
@@ -137,7 +137,7 @@ class Backup {
     this.#places = places;
     this.#repository = repository;
     this.#hasGit = hasGit;
-    this.#staged = placesOf(repository, process.env, staging);
+    this.#staged = repositoryPlaces(repository, process.env, staging);
     this.#options = options;
   }
 
@@ -145,18 +145,18 @@ class Backup {
   async write(): Promise<BackupReport | null> {
     const { file, passphrase, version, onStep } = this.#options;
     const { home, witness } = this.#places;
-    const found = partsIn(home);
+    const found = listStateFiles(home);
     // Copy the witness (which countersigns ledger sizes) first. If it were newer than a ledger, that ledger would look truncated.
     if (existsSync(witness)) this.#witnessed = readWitness(this.#stage('witness/seen.db'))?.logs.map(({ name }) => name) ?? [];
-    const { stores } = storesOf(
+    const { stores } = findLedgerStores(
       this.#places,
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
     );
     const names = new Map([...stores].map(([name, path]) => [path, name]));
     for (const { path, kind } of found)
-      if (kind === 'file' && SEALING.test(path)) this.#sealing.set(path, readFileSync(join(home, path)));
+      if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) this.#encryptionKeys.set(path, readFileSync(join(home, path)));
     const secrets = found.filter(({ kind }) => kind === 'secret');
-    const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobsBeside(path) : [])));
+    const blobs = new Set(found.flatMap(({ path, kind }) => (kind === 'store' || kind === 'blob' ? blobDirectory(path) : [])));
     const parts: readonly Step[] = [
       ...found.filter(({ kind }) => kind !== 'soft' && kind !== 'secret' && kind !== 'blob'),
       ...Array.from(blobs, (path) => ({ path, kind: 'blobs' as const })),
@@ -174,17 +174,17 @@ class Backup {
           continue;
         }
         // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
-        const from = kind === 'keys' ? sealed(home, secrets, passphrase!, salt!) : await this.#from(path, kind, names);
+        const from = kind === 'keys' ? encryptKeys(home, secrets, passphrase!, salt!) : await this.#sourceFor(path, kind, names);
         if (from === null) continue;
         // oxlint-disable-next-line no-await-in-loop -- as above
-        if ((await archive.add(path, from)) === null) this.#leave(path, 'its name is too long');
+        if ((await archive.add(path, from)) === null) this.#leaveOut(path, 'its name is too long');
         if (typeof from === 'string' && from.startsWith(this.#staged.home)) rmSync(from);
       }
       if (this.#isIncomplete()) {
         await archive.abandon();
         return null;
       }
-      const says: BackupSays = {
+      const manifest: BackupManifest = {
         schema: 'skein.backup.v1',
         skein: version,
         at: new Date().toISOString(),
@@ -192,9 +192,9 @@ class Backup {
         ledgers: this.#ledgers,
         refs: Object.fromEntries([...this.#refs].map(([ref, to]) => [ref, this.#tips.get(ref) ?? to])),
         keys: salt,
-        left: this.#left,
+        left: this.#leftOut,
       };
-      return { ...says, file, ...(await archive.finish(says)) };
+      return { ...manifest, file, ...(await archive.finish(manifest)) };
     } catch (error) {
       await archive.abandon();
       throw error;
@@ -213,29 +213,29 @@ class Backup {
     const { home } = this.#places;
     const store = join(dirname(directory), 'store.db');
     if (parts.some(({ path, kind }) => kind === 'store' && path === store))
-      this.#ahead.set(store, await this.#from(store, 'store', names));
+      this.#copiedEarly.set(store, await this.#sourceFor(store, 'store', names));
     if (lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() !== true) return;
-    for (const { path, kind } of partsIn(home, directory))
+    for (const { path, kind } of listStateFiles(home, directory))
       // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
       if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
   }
 
   /** Returns the path or the bytes to archive for a part, or null to leave it out. */
-  async #from(
+  async #sourceFor(
     path: string,
-    kind: Found['kind'] | 'bundle',
+    kind: StateFile['kind'] | 'bundle',
     names: ReadonlyMap<string, string>,
   ): Promise<string | Uint8Array | null> {
-    if (this.#ahead.has(path)) return this.#ahead.get(path) ?? null;
+    if (this.#copiedEarly.has(path)) return this.#copiedEarly.get(path) ?? null;
     if (kind === 'bundle') return this.#bundle();
-    if (kind === null) return this.#leave(path, 'not a file that Skein manages');
-    const there = join(this.#places.home, path);
-    if (!existsSync(there)) return null; // its run was deleted in the meantime
-    if (kind === 'store') return this.#store(path, names.get(there));
-    if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(there);
-    const keys = this.#sealing.get(path);
-    this.#isTorn ||= keys?.equals(readFileSync(there)) === false;
-    return kind === 'database' ? this.#copied(path) : (keys ?? there);
+    if (kind === null) return this.#leaveOut(path, 'not a file that Skein manages');
+    const original = join(this.#places.home, path);
+    if (!existsSync(original)) return null; // its run was deleted in the meantime
+    if (kind === 'store') return this.#store(path, names.get(original));
+    if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(original);
+    const keys = this.#encryptionKeys.get(path);
+    this.#isTorn ||= keys?.equals(readFileSync(original)) === false;
+    return kind === 'database' ? this.#stageOrLeaveOut(path) : (keys ?? original);
   }
 
   /** Whether the parts are inconsistent, or the copied witness lists a run that was deleted before its ledger was copied. */
@@ -245,8 +245,8 @@ class Backup {
     return this.#isTorn || this.#witnessed.some((name) => !kept.has(name) && !known.has(name));
   }
 
-  #leave(path: string, why: string): null {
-    this.#left.push({ path, why });
+  #leaveOut(path: string, why: string): null {
+    this.#leftOut.push({ path, why });
     return null;
   }
 
@@ -261,33 +261,33 @@ class Backup {
     return to;
   }
 
-  #copied(path: string): string | null {
+  #stageOrLeaveOut(path: string): string | null {
     const staged = join(this.#staged.home, path);
     try {
       return existsSync(staged) ? staged : this.#stage(path);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return this.#leave(path, error.message);
+      return this.#leaveOut(path, error.message);
     }
   }
 
   #store(path: string, name: string | undefined): string | null {
-    const staged = this.#copied(path);
+    const staged = this.#stageOrLeaveOut(path);
     if (staged === null) return null;
     // A restore finds each ledger by its name. A store that never finished opening has no ledger, and is skipped silently.
-    if (name === undefined) return lookAtStore(staged) === null ? null : this.#leave(path, 'the store has no known ledger');
+    if (name === undefined) return readStoreStatus(staged) === null ? null : this.#leaveOut(path, 'the store has no known ledger');
     // Verifying a run or a fleet needs its blobs. They never change, so link to them instead of staging them.
     if (/^(?:run|host\/flow)\//.test(name))
-      symlinkSync(join(this.#places.home, blobsBeside(path)), join(dirname(staged), 'blobs'));
-    const { sound, entries, finding } = judged(this.#staged, name, staged);
+      symlinkSync(join(this.#places.home, blobDirectory(path)), join(dirname(staged), 'blobs'));
+    const { sound, entries, finding } = verifyNamedLedger(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
     if (!sound && !this.#witnessed.includes(name)) {
-      const beside = judged(this.#places, name, join(this.#places.home, path));
-      this.#isTorn ||= beside.sound && beside.witnessed > 0;
+      const originalResult = verifyNamedLedger(this.#places, name, join(this.#places.home, path));
+      this.#isTorn ||= originalResult.sound && originalResult.witnessed > 0;
     }
     const run = /^run\/(\d+)$/.exec(name)?.[1];
-    const isAtWork = run !== undefined && lookAtStore(staged)?.opened?.alive === true;
-    const view = isAtWork ? viewOf(readStore(staged).records) : null;
+    const isLive = run !== undefined && readStoreStatus(staged)?.opened?.alive === true;
+    const view = isLive ? viewFromRecords(readStore(staged).records) : null;
     if (view !== null) this.#tips.set(view.run.spec.branch, view.run.tip);
     return staged;
   }
@@ -295,7 +295,7 @@ class Backup {
   async #bundle(): Promise<string | null> {
     if (!this.#hasGit) {
       const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
-      return hasRuns ? this.#leave(BUNDLE, 'the branches of the runs are in a git repository that was not found') : null;
+      return hasRuns ? this.#leaveOut(BUNDLE, 'the branches of the runs are in a git repository that was not found') : null;
     }
     const to = join(this.#staged.home, BUNDLE);
     mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
@@ -304,7 +304,7 @@ class Backup {
     // Working trees share their refs, so leave out the refs of other trees' runs.
     const others = (await workingTrees(io, this.#repository))
       .filter((top) => top !== this.#repository)
-      .map((top) => placesOf(top));
+      .map((top) => repositoryPlaces(top));
     for (const ref of this.#refs.keys()) {
       const run = /^refs\/(?:heads\/skein|skein\/base|skein)\/(\d+)/.exec(ref)?.[1];
       if (run !== undefined && others.some((places) => existsSync(places.runDirectory(run)))) this.#refs.delete(ref);
@@ -314,7 +314,7 @@ class Backup {
 }
 
 /** The blob directory that belongs to the path of a store or a blob. All meshes share one. */
-const blobsBeside = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
+const blobDirectory = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
 /** Reads a file, or returns null if it has been deleted. A shard deletes a payload when its request has ended. */
@@ -328,9 +328,9 @@ function readUnlessGone(file: string): Uint8Array | null {
 }
 
 /** Encrypts the private key files with the passphrase. The result starts with its 12-byte nonce. */
-function sealed(home: string, secrets: readonly Found[], passphrase: string, salt: string): Uint8Array {
+function encryptKeys(home: string, secrets: readonly StateFile[], passphrase: string, salt: string): Uint8Array {
   const keys = Object.fromEntries(secrets.map(({ path }) => [path, readFileSync(join(home, path), 'base64')]));
   const nonce = randomBytes(12);
-  const master = masterOf(passphrase, `backup ${salt}`);
+  const master = deriveMasterKey(passphrase, `backup ${salt}`);
   return Buffer.concat([nonce, sealAtRest(master, nonce, utf8(KEYS), utf8(JSON.stringify(keys)))]);
 }

@@ -28,40 +28,40 @@ import {
   direct,
   HaltRecordError,
   HaltRegister,
-  lookAtStore,
-  makeHome,
-  masterOf,
+  readStoreStatus,
+  createStateDirectory,
+  deriveMasterKey,
   openAtRest,
-  placesOf,
+  repositoryPlaces,
 } from '../../runtime/embedded/index.ts';
 import { syncPath, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
 import {
-  checkedOutAmong,
+  findCheckedOutRef,
   type GitIo,
   isOwnRef,
-  noteUnder,
-  notedUnder,
+  writeRefText,
+  readRefText,
   ownRefs,
-  RESTORING,
+  RESTORING_REF,
   setOwnRefs,
   unbundle,
 } from '../../features/run/adapters/index.ts';
-import { Archive, ArchiveError, beginNewLife, flushed, type Found, partKind, partsIn } from './io/index.ts';
-import { BUNDLE, type BackupSays, KEYS } from './backup.ts';
+import { Archive, ArchiveError, prepareRestoredDatabase, flushDirectory, type StateFile, partKind, listStateFiles } from './io/index.ts';
+import { BUNDLE, type BackupManifest, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
 import { refuse } from '../../platform/problem.ts';
-import { besideOf, isRestoring, MARK } from './restoring.ts';
-import { type BackupSite, siteOf } from './site.ts';
+import { restoreStagingPath, isRestoring, RESTORE_MARKER } from './restoring.ts';
+import { type BackupSite, findBackupSite } from './site.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { GONE, verifyFleet } from '../ledger/verify-all.ts';
+import { MISSING_LEDGER_TEXT, verifyAllLedgers } from '../ledger/verify-all.ts';
 import { type Lock, lockFile } from '../../runtime/embedded/file-lock.ts';
 
 const LOCK = 'restoring.db';
 const PLAN = 'restoring.plan';
-const NEWER = 'use a newer Skein';
-const FINISHED_MS = 10_000; // the wait for another process to finish a restore: a few git calls on a slow disk
+const UPGRADE_HINT = 'use a newer Skein';
+const FINISH_WAIT_MS = 10_000; // the wait for another process to finish a restore: a few git calls on a slow disk
 
 export interface RestoreOptions {
   readonly file: string;
@@ -74,7 +74,7 @@ export interface RestoreOptions {
   readonly onStep: (what: string, done: number, of: number) => void;
 }
 
-export interface RestoreReport extends Pick<BackupSays, 'at' | 'repository' | 'ledgers' | 'left'> {
+export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' | 'ledgers' | 'left'> {
   readonly keys: 'taken over' | 'new';
   /** Where the previous state was moved, or null if there was none. */
   readonly before: string | null;
@@ -99,35 +99,35 @@ const io: GitIo = { exec: direct };
 class Refused extends Error {
   readonly outcome: ReturnType<typeof refuse>;
 
-  constructor(...said: Parameters<typeof refuse>) {
-    super(said[1]);
-    this.outcome = refuse(...said);
+  constructor(...args: Parameters<typeof refuse>) {
+    super(args[1]);
+    this.outcome = refuse(...args);
   }
 }
 
 export async function restore(directory: string, options: RestoreOptions): Promise<Outcome<RestoreReport>> {
-  const site = await siteOf(directory, options.home);
+  const site = await findBackupSite(directory, options.home);
   const { top, home } = site;
-  const beside = besideOf(home);
+  const staging = restoreStagingPath(home);
   let archive: Archive | null = null;
   let lock: Lock | null = null;
-  let counts = false;
+  let isCommitted = false;
   try {
     await finishRestore(top, home);
     if (statSync(options.file, { throwIfNoEntry: false })?.isFile() !== true)
       throw new Refused('missing', `file ${options.file} does not exist`, [], 'pass a file that skein backup wrote');
     archive = await Archive.open(options.file);
-    const says = readSays(archive);
-    const refs = await refsFor(site, says, options.replace);
-    checkPlace(site, options.replace);
-    lock = begin(beside, archive);
-    const id = await new Restore(site, beside, archive, says, options).prepare().catch(doubted);
-    checkPlace(site, options.replace); // checked again, because preparing may have taken minutes
-    const before = keptAt(site);
-    await notePlan(site, { top, id, refs, before });
-    counts = true;
+    const manifest = readManifest(archive);
+    const refs = await planRefs(site, manifest, options.replace);
+    checkTarget(site, options.replace);
+    lock = lockStaging(staging, archive);
+    const id = await new Restore(site, staging, archive, manifest, options).prepare().catch(rethrowAsArchiveError);
+    checkTarget(site, options.replace); // checked again, because preparing may have taken minutes
+    const before = previousStatePath(site);
+    await commitPlan(site, { top, id, refs, before });
+    isCommitted = true;
     await finishLocked(site);
-    const { at, repository, ledgers, left } = says;
+    const { at, repository, ledgers, left } = manifest;
     const keys = options.passphrase === null ? 'new' : 'taken over';
     return { ok: true, value: { at, repository, ledgers, left, keys, before } };
   } catch (error) {
@@ -135,20 +135,20 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     if (error instanceof ArchiveError)
       return refuse('missing', `${options.file} cannot be restored: ${error.message}`, [], 'use another copy of the backup');
     if (!isExpected(error)) throw error;
-    if (error instanceof NewerStoreError && !counts)
-      return refuse('refused', `nothing was restored: ${error.message}`, [], NEWER);
-    return counts
-      ? unfinished(error)
+    if (error instanceof NewerStoreError && !isCommitted)
+      return refuse('refused', `nothing was restored: ${error.message}`, [], UPGRADE_HINT);
+    return isCommitted
+      ? incompleteRestore(error)
       : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
   } finally {
     await archive?.close();
-    if (lock !== null && !counts) rmSync(beside, { recursive: true, force: true });
+    if (lock !== null && !isCommitted) rmSync(staging, { recursive: true, force: true });
     lock?.close();
   }
 }
 
 /** Reports an unexpected error as a damaged archive, because a crafted file can make any reader fail. */
-function doubted(error: Error): never {
+function rethrowAsArchiveError(error: Error): never {
   const isKnown: boolean = error instanceof Refused || error instanceof ArchiveError || isExpected(error);
   throw isKnown ? error : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
 }
@@ -158,7 +158,7 @@ function isExpected(error: unknown): error is Error {
   return known || (error as NodeJS.ErrnoException).code !== undefined;
 }
 
-function unfinished({ message }: Error): ReturnType<typeof refuse> {
+function incompleteRestore({ message }: Error): ReturnType<typeof refuse> {
   return refuse(
     'missing',
     `a restore is incomplete: ${message}`,
@@ -170,69 +170,69 @@ function unfinished({ message }: Error): ReturnType<typeof refuse> {
 /** Completes a restore whose process was killed after the commit point. */
 export async function finishRestore(top: string, home: string = join(top, '.skein')): Promise<Outcome<null>> {
   if (!isRestoring(top, home)) return { ok: true, value: null };
-  const lock = lockFile(join(besideOf(home), LOCK), FINISHED_MS);
+  const lock = lockFile(join(restoreStagingPath(home), LOCK), FINISH_WAIT_MS);
   try {
-    if (lock === null && existsSync(besideOf(home)))
+    if (lock === null && existsSync(restoreStagingPath(home)))
       throw new ActivityError('another process is completing it', { retryable: true });
-    await finishLocked(await siteOf(top, home));
+    await finishLocked(await findBackupSite(top, home));
     return { ok: true, value: null };
   } catch (error) {
     if (!isExpected(error)) throw error;
-    return unfinished(error);
+    return incompleteRestore(error);
   } finally {
     lock?.close();
   }
 }
 
 /** Writes the plan durably. This is the commit point. */
-async function notePlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<void> {
-  if (hasGit) return noteUnder(io, top, RESTORING, JSON.stringify(plan));
-  const file = join(besideOf(home), PLAN);
+async function commitPlan({ top, home, hasGit }: BackupSite, plan: Plan): Promise<void> {
+  if (hasGit) return writeRefText(io, top, RESTORING_REF, JSON.stringify(plan));
+  const file = join(restoreStagingPath(home), PLAN);
   writeAtomicSync(file, JSON.stringify(plan), { flush: true, temporary: `${file}.new` });
-  await syncPath(besideOf(home));
+  await syncPath(restoreStagingPath(home));
 }
 
 /** Moves a committed restore into place. The caller holds the lock. Every step is idempotent. */
 async function finishLocked(site: BackupSite): Promise<void> {
   const { top, home } = site;
-  const beside = besideOf(home);
-  const at = [beside, home].find((directory) => existsSync(join(directory, MARK)));
+  const staging = restoreStagingPath(home);
+  const at = [staging, home].find((directory) => existsSync(join(directory, RESTORE_MARKER)));
   if (at === undefined) return; // another process has finished it
   const hasGit = site.hasGit && !existsSync(join(at, PLAN));
   const inFile = existsSync(join(at, PLAN)) ? readFileSync(join(at, PLAN), 'utf8') : null;
-  const noted = hasGit ? await notedUnder(io, top, RESTORING) : inFile;
+  const noted = hasGit ? await readRefText(io, top, RESTORING_REF) : inFile;
   const plan = noted === null ? null : (JSON.parse(noted) as Plan);
-  const counts = plan?.top === top && plan.id === readFileSync(join(at, MARK), 'utf8');
-  if (at === beside) {
-    if (!counts) return; // interrupted before the commit point
+  const isCommitted = plan?.top === top && plan.id === readFileSync(join(at, RESTORE_MARKER), 'utf8');
+  if (at === staging) {
+    if (!isCommitted) return; // interrupted before the commit point
     if (hasGit) await setOwnRefs(io, top, new Map(Object.entries(plan.refs)));
-    const before = plan.before ?? keptAt(site); // a program may have created state since, without finishing the restore
+    const before = plan.before ?? previousStatePath(site); // a program may have created state since, without finishing the restore
     if (before === null) rmSync(home, { recursive: true, force: true });
     // A new state directory may have appeared between two attempts, so `before` may already exist.
     else if (existsSync(home)) renameSync(home, existsSync(before) ? `${before}-${process.pid}` : before);
-    renameSync(beside, home);
+    renameSync(staging, home);
     await syncPath(top);
   }
-  if (counts && hasGit) await setOwnRefs(io, top, new Map([[RESTORING, null]]));
-  for (const name of [LOCK, MARK, PLAN]) rmSync(join(home, name), { force: true });
+  if (isCommitted && hasGit) await setOwnRefs(io, top, new Map([[RESTORING_REF, null]]));
+  for (const name of [LOCK, RESTORE_MARKER, PLAN]) rmSync(join(home, name), { force: true });
 }
 
-function readSays({ says, parts }: Archive): BackupSays {
-  const read = says as unknown as BackupSays;
-  const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(says['schema']))?.[1]);
-  if (format > 1) throw new Refused('refused', `the backup has format ${format}, this version reads 1`, [], NEWER);
-  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(says['schema'])}`);
-  if (!isWhole(read)) throw new ArchiveError('its manifest is invalid');
-  const stranger = parts.find(
+function readManifest({ says: manifest, parts }: Archive): BackupManifest {
+  const read = manifest as unknown as BackupManifest;
+  const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(manifest['schema']))?.[1]);
+  if (format > 1) throw new Refused('refused', `the backup has format ${format}, this version reads 1`, [], UPGRADE_HINT);
+  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(manifest['schema'])}`);
+  if (!isValidManifest(read)) throw new ArchiveError('its manifest is invalid');
+  const unexpected = parts.find(
     ({ path }) => path !== BUNDLE && path !== KEYS && [null, 'soft', 'secret'].includes(partKind(path)),
   );
-  if (stranger !== undefined) throw new ArchiveError(`it contains ${stranger.path}, which is not allowed in a backup`);
+  if (unexpected !== undefined) throw new ArchiveError(`it contains ${unexpected.path}, which is not allowed in a backup`);
   const wrong = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
   if (wrong !== undefined) throw new ArchiveError(`it would set ${wrong[0]}, which is not a valid Skein ref`);
   return read;
 }
 
-function isWhole({ at, repository, ledgers, refs, keys, left }: BackupSays): boolean {
+function isValidManifest({ at, repository, ledgers, refs, keys, left }: BackupManifest): boolean {
   const isText = (value: unknown): boolean => typeof value === 'string';
   return (
     [at, repository].every(isText) &&
@@ -248,7 +248,7 @@ function isWhole({ at, repository, ledgers, refs, keys, left }: BackupSays): boo
 }
 
 /** The refs to set: those of the backup, and copies under `refs/skein/before` of the existing refs that they overwrite. */
-async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, replace: boolean): Promise<Plan['refs']> {
+async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManifest, replace: boolean): Promise<Plan['refs']> {
   if (!hasGit) {
     if (Object.keys(refs).length === 0) return {};
     const what = `the backup has the branches of runs, and ${home} is not the .skein of a git repository`;
@@ -266,7 +266,7 @@ async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, 
     );
   }
   const branches = others.flatMap(([ref]) => (ref.startsWith('refs/heads/') ? [ref] : []));
-  const inUse = await checkedOutAmong(io, top, branches);
+  const inUse = await findCheckedOutRef(io, top, branches);
   if (inUse !== null)
     throw new Refused('refused', `${inUse} is checked out and differs from the backup`, [], 'switch to another branch first');
   const kept = others.map(([ref]) => [
@@ -277,27 +277,27 @@ async function refsFor({ top, home, hasGit }: BackupSite, { refs }: BackupSays, 
 }
 
 /** The path to move the existing state to, or null if it has no data, halt or key that would be lost. */
-function keptAt({ top, home }: BackupSite): string | null {
-  const places = placesOf(top, process.env, home);
+function previousStatePath({ top, home }: BackupSite): string | null {
+  const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(places.home)) return null;
-  const isLost = ({ path, kind }: Found): boolean => {
-    const next = join(besideOf(home), path);
+  const isLost = ({ path, kind }: StateFile): boolean => {
+    const next = join(restoreStagingPath(home), path);
     return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
   };
-  if (!partsIn(places.home).some((part) => isWork(part) || isLost(part)) && holdsNothing(new Halts(places))) return null;
+  if (!listStateFiles(places.home).some((part) => isUserData(part) || isLost(part)) && hasNoActiveHalts(new Halts(places))) return null;
   return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
 
-const isWork = ({ path, kind }: Found): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
+const isUserData = ({ path, kind }: StateFile): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
 
-function holdsNothing(halts: Halts): boolean {
-  const held = halts.look();
+function hasNoActiveHalts(halts: Halts): boolean {
+  const held = halts.listReadOnly();
   return held.ok && held.value.length === 0;
 }
 
 /** Throws if anything is running in the state directory, or if it has data and `replace` is false. */
-function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
-  const places = placesOf(top, process.env, home);
+function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void {
+  const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(top))
     throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
   if (!existsSync(home)) return;
@@ -309,7 +309,7 @@ function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
       `skein restore FILE --home ${join(home, '.skein')}`,
     );
   const halts = new Halts(places);
-  const work = partsIn(places.home).filter(isWork);
+  const work = listStateFiles(places.home).filter(isUserData);
   const stores = work.filter(({ kind }) => kind === 'store');
   const busy = stores.find(({ path }) => isOpen(join(places.home, path)));
   if (busy !== undefined || halts.isBusy())
@@ -319,7 +319,7 @@ function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
       [],
       'skein status shows it; restore after it has ended',
     );
-  const isEmpty = work.length === 0 && holdsNothing(halts);
+  const isEmpty = work.length === 0 && hasNoActiveHalts(halts);
   if (!isEmpty && !replace)
     throw new Refused(
       'refused',
@@ -331,26 +331,26 @@ function checkPlace({ top, home, hasGit }: BackupSite, replace: boolean): void {
 
 function isOpen(store: string): boolean {
   try {
-    return lookAtStore(store)?.opened?.alive === true;
+    return readStoreStatus(store)?.opened?.alive === true;
   } catch {
     return false; // an unreadable store cannot be in use
   }
 }
 
 /** Creates and locks the staging directory, which allows one restore at a time. Removes what a killed restore left behind. */
-function begin(beside: string, { parts }: Archive): Lock {
-  if (existsSync(beside)) {
-    const left = lockFile(join(beside, LOCK), 0);
+function lockStaging(staging: string, { parts }: Archive): Lock {
+  if (existsSync(staging)) {
+    const left = lockFile(join(staging, LOCK), 0);
     if (left === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
     left.close();
-    rmSync(beside, { recursive: true });
+    rmSync(staging, { recursive: true });
   }
   const needed = parts.reduce((sum, { bytes }) => sum + bytes, 0);
-  const { bavail, bsize } = statfsSync(dirname(beside));
-  const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(beside)}`;
+  const { bavail, bsize } = statfsSync(dirname(staging));
+  const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(staging)}`;
   if (needed > bavail * bsize) throw new Refused('missing', what, [], 'free some space');
-  makeHome(beside);
-  const lock = lockFile(join(beside, LOCK), 0);
+  createStateDirectory(staging);
+  const lock = lockFile(join(staging, LOCK), 0);
   if (lock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
   return lock;
 }
@@ -361,15 +361,15 @@ class Restore {
   /** The state directory to be replaced. `#home` is the staging directory. */
   readonly #target: string;
   readonly #archive: Archive;
-  readonly #says: BackupSays;
+  readonly #manifest: BackupManifest;
   readonly #options: RestoreOptions;
 
-  constructor({ top, home: target }: BackupSite, home: string, archive: Archive, says: BackupSays, options: RestoreOptions) {
+  constructor({ top, home: target }: BackupSite, home: string, archive: Archive, manifest: BackupManifest, options: RestoreOptions) {
     this.#top = top;
     this.#target = target;
     this.#home = home;
     this.#archive = archive;
-    this.#says = says;
+    this.#manifest = manifest;
     this.#options = options;
   }
 
@@ -383,30 +383,30 @@ class Restore {
     }
     this.#options.onStep('ledgers', parts.length, parts.length);
     this.#verify();
-    await this.#objects();
-    await this.#keys();
+    await this.#restoreGitObjects();
+    await this.#restoreKeys();
     const life = Math.floor(Date.now() / 1000);
-    for (const { path, kind } of partsIn(this.#home))
-      if (kind === 'store' || kind === 'database') beginNewLife(join(this.#home, path), life);
+    for (const { path, kind } of listStateFiles(this.#home))
+      if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#home, path), life);
     this.#keepHalts();
     this.#keepErasures();
     const id = `${sha256}/${life}/${process.pid}`;
-    await flushed(this.#home);
-    writeFileSync(join(this.#home, MARK), id, { flush: true });
+    await flushDirectory(this.#home);
+    writeFileSync(join(this.#home, RESTORE_MARKER), id, { flush: true });
     return id;
   }
 
   /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. */
   #verify(): void {
-    const places = placesOf(this.#top, process.env, this.#home);
-    const { ledgers: before } = this.#says;
+    const places = repositoryPlaces(this.#top, process.env, this.#home);
+    const { ledgers: before } = this.#manifest;
     const runs = before.flatMap(({ name }) => /^run\/(\d+)$/.exec(name)?.[1] ?? []);
-    const verified = verifyFleet(places, runs, null);
+    const verified = verifyAllLedgers(places, runs, null);
     if (!verified.ok) throw new ArchiveError(verified.problem.what);
     const { ledgers, findings } = verified.value;
-    const newer = ledgers.find(({ finding }) => finding?.endsWith(NEWER) === true);
+    const newer = ledgers.find(({ finding }) => finding?.endsWith(UPGRADE_HINT) === true);
     if (newer !== undefined)
-      throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], NEWER);
+      throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], UPGRADE_HINT);
     const now = new Map(ledgers.map((one) => [one.name, one]));
     for (const { name, sound, entries } of before) {
       const one = now.get(name);
@@ -414,34 +414,34 @@ class Restore {
         throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
     }
     const known = new Set(before.map(({ name }) => name));
-    const stranger = ledgers.find(({ name }) => !known.has(name));
-    if (stranger !== undefined) throw new ArchiveError(`it contains a ledger that its manifest does not list: ${stranger.name}`);
+    const unexpected = ledgers.find(({ name }) => !known.has(name));
+    if (unexpected !== undefined) throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
     // A ledger that was already missing at backup time is not an error.
-    const wrong = findings.find((finding) => !finding.endsWith(GONE));
+    const wrong = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
     if (wrong !== undefined) throw new ArchiveError(wrong);
   }
 
-  async #objects(): Promise<void> {
+  async #restoreGitObjects(): Promise<void> {
     const file = join(this.#home, BUNDLE);
-    if (existsSync(file)) await unbundle(io, this.#top, file, Object.values(this.#says.refs));
-    else if (Object.keys(this.#says.refs).length > 0) throw new ArchiveError('its branches are missing');
+    if (existsSync(file)) await unbundle(io, this.#top, file, Object.values(this.#manifest.refs));
+    else if (Object.keys(this.#manifest.refs).length > 0) throw new ArchiveError('its branches are missing');
     rmSync(file, { force: true });
   }
 
   /** Restores the original's keys if there is a passphrase. Otherwise each owner generates a new key when it is first opened. */
-  async #keys(): Promise<void> {
+  async #restoreKeys(): Promise<void> {
     const { passphrase } = this.#options;
-    const own = placesOf(this.#top, process.env, this.#target).operatorSeed;
+    const own = repositoryPlaces(this.#top, process.env, this.#target).operatorSeed;
     if (passphrase === null) {
-      for (const { path } of partsIn(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
+      for (const { path } of listStateFiles(this.#home)) if (/^memory\/.*\.keys$/.test(path)) dropAuthor(join(this.#home, path));
       // Keep the local operator key, so that it can still halt and resume.
       if (existsSync(own)) writeFileSync(join(this.#home, 'operator.seed'), readFileSync(own), { mode: 0o600 });
       return;
     }
-    const { keys } = this.#says;
+    const { keys } = this.#manifest;
     if (keys === null) throw new Refused('missing', 'there are no keys in this backup', [], 'skein restore FILE, without --keys');
     const sealed = await this.#archive.read(KEYS);
-    const opened = openAtRest(masterOf(passphrase, `backup ${keys}`), sealed.subarray(0, 12), utf8(KEYS), sealed.subarray(12));
+    const opened = openAtRest(deriveMasterKey(passphrase, `backup ${keys}`), sealed.subarray(0, 12), utf8(KEYS), sealed.subarray(12));
     if (opened === null)
       throw new Refused(
         'missing',
@@ -458,7 +458,7 @@ class Restore {
 
   /** Carries over the local erasure logs, so that a user who was erased since the backup is erased again. */
   #keepErasures(): void {
-    for (const { path } of existsSync(this.#target) ? partsIn(this.#target) : [])
+    for (const { path } of existsSync(this.#target) ? listStateFiles(this.#target) : [])
       if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#home, path))))
         appendFileSync(join(this.#home, path), readFileSync(join(this.#target, path)), { mode: 0o600 });
   }
@@ -469,7 +469,7 @@ class Restore {
    * valid.
    */
   #keepHalts(): void {
-    const { haltRecord, operatorSeed } = placesOf(this.#top, process.env, this.#home);
+    const { haltRecord, operatorSeed } = repositoryPlaces(this.#top, process.env, this.#home);
     if (!existsSync(haltRecord)) return;
     const own = openHome({ home: this.#home, operatorSeed });
     const before = new HaltRegister({ path: haltRecord, readOnly: true });

@@ -6,11 +6,11 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The marker file, which holds the id of a restore until the restore is complete. */
-export const MARK = 'restoring';
+export const RESTORE_MARKER = 'restoring';
 
 /** The staging directory in which a restore is prepared. */
-export const besideOf = (home: string): string => `${home}.restore`;
+export const restoreStagingPath = (home: string): string => `${home}.restore`;
 
 export function isRestoring(top: string, home: string = join(top, '.skein')): boolean {
-  return [besideOf(home), home].some((directory) => existsSync(join(directory, MARK)));
+  return [restoreStagingPath(home), home].some((directory) => existsSync(join(directory, RESTORE_MARKER)));
 }

@@ -12,7 +12,7 @@ export interface BackupSite {
   readonly hasGit: boolean;
 }
 
-export async function siteOf(top: string, home: string = join(top, '.skein')): Promise<BackupSite> {
+export async function findBackupSite(top: string, home: string = join(top, '.skein')): Promise<BackupSite> {
   const parent = dirname(home);
   const mayHaveGit = basename(home) === '.skein' && existsSync(parent);
   const found = mayHaveGit ? await locateRepository({ exec: direct }, parent).catch(() => null) : null;

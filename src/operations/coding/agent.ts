@@ -21,7 +21,7 @@ export interface CodingAgent extends Agent {
 }
 
 /** Retries a step for about a week, because an outage of the remote or a halt of the run may last that long. */
-const PATIENT: StepOptions = { maxAttempts: 10_000, backoff: { initialMs: 1000, maxMs: 60_000 } };
+const LONG_RETRY: StepOptions = { maxAttempts: 10_000, backoff: { initialMs: 1000, maxMs: 60_000 } };
 const CRASHES_MAX = 20;
 
 /**
@@ -52,13 +52,13 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
     const { CodingTask } = await import('./task.ts');
     const task = new CodingTask(workplace, request, ctx);
-    if (request.lostRun !== undefined) return ctx.step('count a lost run', () => task.countLostRun(), PATIENT);
-    ctx.onAbort('count the cost', () => task.settle(), PATIENT);
-    if (request.forget === true) return ctx.step('forget', () => task.forget(), PATIENT);
+    if (request.lostRun !== undefined) return ctx.step('count a lost run', () => task.countLostRun(), LONG_RETRY);
+    ctx.onAbort('count the cost', () => task.settle(), LONG_RETRY);
+    if (request.forget === true) return ctx.step('forget', () => task.forget(), LONG_RETRY);
     for (;;) {
-      const next = await ctx.step('deliver', () => task.deliver(), PATIENT);
+      const next = await ctx.step('deliver', () => task.deliver(), LONG_RETRY);
       if ('state' in next) return next;
-      const renewsAt = await ctx.step('work', () => task.work(), { ...PATIENT, reserve: next });
+      const renewsAt = await ctx.step('work', () => task.work(), { ...LONG_RETRY, reserve: next });
       if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
     }
   };

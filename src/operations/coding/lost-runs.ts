@@ -1,7 +1,7 @@
 /**
  * Cleans up a coding agent's lost runs: runs on this node whose tasks were restarted or forgotten on another node of the cluster.
  */
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { NodeUpkeep } from '../../features/flow/meter.ts';
 import { readCaller, updateCaller } from '../../features/run/caller.ts';
@@ -14,7 +14,7 @@ import type { Workplace } from './workplace.ts';
  */
 export async function removeLostRuns(place: Workplace, contract: Contract, node: NodeUpkeep): Promise<void> {
   const problems: string[] = [];
-  for (const { run, task, id, cluster } of place.owned()) {
+  for (const { run, task, id, cluster } of place.ownedRuns()) {
     if (cluster !== node.cluster || node.signal.aborted) continue;
     try {
       // A run that is not the task's current one is lost: a run starts only after its id is committed, and ids are never reused.
@@ -24,7 +24,7 @@ export async function removeLostRuns(place: Workplace, contract: Contract, node:
           if (readCaller(place.places, run)?.id === id) await place.drop(run); // the run number may have been reused meanwhile
         });
     } catch (error) {
-      problems.push(`run ${run} of ${place.runs.repository} is kept for now: ${messageOf(error)}`);
+      problems.push(`run ${run} of ${place.runs.repository} is kept for now: ${errorMessage(error)}`);
     }
   }
   if (problems.length > 0) throw new Error(problems[0]! + (problems.length > 1 ? ` (and ${problems.length - 1} more)` : ''));

@@ -9,7 +9,7 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
   if (found === undefined) return null;
   const { store, fleet } = found;
   const { correlation, id, time, user } = ctx.message;
-  const callerOf = (path: string, idempotencyKey: string): Caller => ({
+  const buildCaller = (path: string, idempotencyKey: string): Caller => ({
     agent: `agent:${fleet}/${path}`,
     userKey: user,
     correlation,
@@ -18,11 +18,11 @@ export function fleetMemory(ctx: Pick<AgentContext, 'message'>, signal: AbortSig
   });
   return {
     async recall(request, reader) {
-      const ids = await store.search(request, callerOf(reader, id));
+      const ids = await store.search(request, buildCaller(reader, id));
       return { found: ids.flatMap((one) => store.read(one) ?? []).map((record) => ({ ...record, why: '' })), gaps: [] };
     },
     // What an agent learns from an end user's task may quote that user, so it is kept in the private `instance` scope.
     learn: (request, author, key) =>
-      store.learn(user === undefined ? request : { ...request, scope: 'instance' }, callerOf(author, key), time),
+      store.learn(user === undefined ? request : { ...request, scope: 'instance' }, buildCaller(author, key), time),
   };
 }

@@ -98,11 +98,11 @@ export class Remote {
     const commit = values.at(-1);
     if (commit === undefined) return null;
     // An interrupted fetch can leave a commit without its trees.
-    const isHere = async (): Promise<boolean> =>
+    const isComplete = async (): Promise<boolean> =>
       (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
-    if (!(await isHere())) {
+    if (!(await isComplete())) {
       await this.#network([...FETCH, remote, ref], signal);
-      if (!(await isHere())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
+      if (!(await isComplete())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
     }
     return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
   }

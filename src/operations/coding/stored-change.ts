@@ -27,12 +27,12 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
     filesTotal: attempt.filesTotal,
   };
   const listed = await changedFiles(repository, about.commit);
-  let room = CHARS_MAX - JSON.stringify(listed).length;
-  if (!listed.ok || room < 0) return { ...about, files: null };
+  let charsLeft = CHARS_MAX - JSON.stringify(listed).length;
+  if (!listed.ok || charsLeft < 0) return { ...about, files: null };
   const patches = (await allPatches(repository, about.commit, listed.value)) ?? [];
   // Keep the smallest patches first, so that a lock file does not displace the code.
   const kept = new Map(
-    [...patches.entries()].toSorted(([, a], [, b]) => a.length - b.length).filter(([, patch]) => (room -= patch.length) >= 0),
+    [...patches.entries()].toSorted(([, a], [, b]) => a.length - b.length).filter(([, patch]) => (charsLeft -= patch.length) >= 0),
   );
   const omitted = `a fleet stores at most ${CHARS_MAX.toLocaleString('en')} characters of a change`;
   return {

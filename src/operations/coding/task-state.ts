@@ -84,11 +84,11 @@ export function withCost(state: TaskState, runId: string, cost: number, view?: R
 /** The minimum cost of a run if its agent is interrupted now. An attempt that has reported no cost is charged its flat price. */
 export function costSoFar(view: RunView): number {
   const unreported = view.tasks.filter(({ state, metered }) => state === 'working' && metered?.cost == null);
-  const priceOf = (agent: string): number => view.run.spec.agents.find(({ name }) => name === agent)?.attemptPrice ?? 0;
-  return unreported.reduce((sum, { attempts }) => sum + priceOf(attempts.at(-1)!.agent), spentBy(view));
+  const attemptPrice = (agent: string): number => view.run.spec.agents.find(({ name }) => name === agent)?.attemptPrice ?? 0;
+  return unreported.reduce((sum, { attempts }) => sum + attemptPrice(attempts.at(-1)!.agent), spentBy(view));
 }
 
-export function remarksOf({ tasks }: RunView): Remark[] {
+export function collectRemarks({ tasks }: RunView): Remark[] {
   // Deduplicate, because a follow-up task inherits the messages before it.
   const all = new Map(tasks.flatMap(({ messages = [] }) => messages).map((one) => [one.id ?? `${one.at} ${one.fence}`, one]));
   return [...all.values()].map(({ id, from, by, text }) => ({

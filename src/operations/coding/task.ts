@@ -21,7 +21,7 @@ import { readChange } from './stored-change.ts';
 import {
   costSoFar,
   newState,
-  remarksOf,
+  collectRemarks,
   spendBetween,
   type TaskState,
   taskText,
@@ -29,13 +29,13 @@ import {
   withCost,
   withNewRun,
 } from './task-state.ts';
-import { attemptNotes, dollars, emptyVerdict, hasWorkLeft, isInterrupted, verdictOf } from './verdict.ts';
+import { attemptNotes, formatDollars, emptyVerdict, hasWorkLeft, isInterrupted, buildVerdict } from './verdict.ts';
 import { formatProblem, orFail, orRetry, type Workplace } from './workplace.ts';
 
 const MERGES_KEPT = 16;
 const KILL_MS = 3000;
 
-interface Found {
+interface CurrentRun {
   readonly run: string;
   readonly view: RunView;
   readonly version: string;
@@ -54,7 +54,7 @@ export class CodingTask {
   #state: TaskState;
   #saving = Promise.resolve();
   // `#step` sets these three fields at the start of each step.
-  #place!: Workplace;
+  #workplace!: Workplace;
   #runs!: Runs;
   #signal!: AbortSignal;
 
@@ -76,9 +76,9 @@ export class CodingTask {
         throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
       let found = await this.#find();
       if (found !== null && (await this.#approve(found))) found = await this.#find();
-      const pushed = await this.#pushed();
-      if ((await this.#due(found, pushed)) === null) return found === null ? this.#state.verdict! : this.#conclude(found, pushed);
-      return { usd: Math.max(0, (await this.#place.request()).costMax - totalCost(this.#state)) / 1e6 };
+      const pushed = await this.#remoteTip();
+      if ((await this.#nextSession(found, pushed)) === null) return found === null ? this.#state.verdict! : this.#conclude(found, pushed);
+      return { usd: Math.max(0, (await this.#workplace.request()).costMax - totalCost(this.#state)) / 1e6 };
     });
   }
 
@@ -90,14 +90,14 @@ export class CodingTask {
     return this.#step(async () => {
       const [reserved, before] = [await this.#meter.reservation(), totalCost(this.#state)];
       const found = await this.#find();
-      const session = await this.#due(found, await this.#pushed());
+      const session = await this.#nextSession(found, await this.#remoteTip());
       if (session === null) return null;
-      const { costMax, costDayMax = null } = await this.#place.request();
+      const { costMax, costDayMax = null } = await this.#workplace.request();
       const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
       const state = found === null ? withNewRun(this.#state, '') : this.#state;
-      const ofOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
+      const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
       this.#signal.throwIfAborted();
-      const live = await session({ costMax: Math.max(0, taskMax - ofOtherRuns), costDayMax });
+      const live = await session({ costMax: Math.max(0, taskMax - costOfOtherRuns), costDayMax });
       if (live === null) return null;
       const view = await this.#follow(live);
       const { reason, detail } = view.run;
@@ -114,18 +114,18 @@ export class CodingTask {
   /** After a cancellation, counts the cost that the stopped step could not report. */
   settle(): Promise<void> {
     return this.#step(async () => {
-      for (const { run, id } of this.#place.runsOf(this.#state.conversation)) await this.#count(run, id);
+      for (const { run, id } of this.#workplace.runsForConversation(this.#state.conversation)) await this.#readAndCount(run, id);
     });
   }
 
   forget(): Promise<CodingVerdict> {
     return this.#step(async () => {
-      const { remote } = this.#place;
+      const { remote } = this.#workplace;
       const { branch, deleteBranch } = this.#request;
       const { pushed, conversation, runId, running } = this.#state;
-      if (deleteBranch === true && pushed !== undefined && pushed.branch === branch && (await this.#pushed()) === pushed.commit)
+      if (deleteBranch === true && pushed !== undefined && pushed.branch === branch && (await this.#remoteTip()) === pushed.commit)
         await remote.delete(branch, pushed.commit, this.#signal);
-      for (const { run, id } of this.#place.runsOf(conversation)) await this.#drop(run, id);
+      for (const { run, id } of this.#workplace.runsForConversation(conversation)) await this.#drop(run, id);
       if (pushed !== undefined) await remote.untrack(pushed.branch);
       const last = runId === null ? this.#state : withCost(this.#state, runId, running);
       await this.#meter.checkpoint(null, spendBetween(this.#state, last), [{ note: 'the task was forgotten' }]);
@@ -136,7 +136,7 @@ export class CodingTask {
   /** Counts what a run on another node has cost beyond its last checkpoint, also if the task was forgotten since. */
   async countLostRun(): Promise<CodingVerdict> {
     const { conversation, id, cost, counted } = this.#request.lostRun!;
-    const notes = [{ note: `a run that was left on another node has cost ${dollars(cost)}` }];
+    const notes = [{ note: `a run that was left on another node has cost ${formatDollars(cost)}` }];
     if (conversation !== this.#state.conversation) {
       await this.#meter.checkpoint(this.#ctx.state, { usd: Math.max(0, cost - counted) / 1e6 }, notes);
       return emptyVerdict(cost);
@@ -151,8 +151,8 @@ export class CodingTask {
     if (!this.#meter.isReal)
       throw new NonRetryableError('a coding agent spends real money, so it does not run in a simulation or a fuzz test');
     const place = await this.#open();
-    return place.inTurn(this.#request.task, runtime, (closed) => {
-      [this.#place, this.#signal] = [place, AbortSignal.any([signal, closed])];
+    return place.runExclusive(this.#request.task, runtime, (closed) => {
+      [this.#workplace, this.#signal] = [place, AbortSignal.any([signal, closed])];
       this.#signal.throwIfAborted();
       const memory = fleetMemory(this.#ctx, this.#signal);
       this.#runs = memory === null ? place.runs : usingMemory(place.runs, memory);
@@ -168,11 +168,11 @@ export class CodingTask {
    * Returns the task's current run, or null if it is not on this machine. Removes runs that another node has replaced or that
    * never started.
    */
-  async #find(): Promise<Found | null> {
-    let found: Found | null = null;
-    for (const { run, id } of this.#place.runsOf(this.#state.conversation)) {
-      const version = this.#place.versionOf(run);
-      const view = id === this.#state.runId ? await this.#count(run, id) : null;
+  async #find(): Promise<CurrentRun | null> {
+    let found: CurrentRun | null = null;
+    for (const { run, id } of this.#workplace.runsForConversation(this.#state.conversation)) {
+      const version = this.#workplace.runVersion(run);
+      const view = id === this.#state.runId ? await this.#readAndCount(run, id) : null;
       if (view === null) await this.#drop(run, id);
       else found = { run, view, version };
     }
@@ -180,10 +180,10 @@ export class CodingTask {
   }
 
   /** Reads a run and counts its cost. Returns null if the run has no record. */
-  async #count(run: string, id: string): Promise<RunView | null> {
+  async #readAndCount(run: string, id: string): Promise<RunView | null> {
     const read = await this.#runs.read(run);
     // A crash can also leave a store without its tables.
-    if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#place.places, run)?.calls === undefined)) return null;
+    if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#workplace.places, run)?.calls === undefined)) return null;
     const { view, state } = orFail(read);
     if (state === 'live') throw new Error(`run ${run} is running in another process`);
     if (id === this.#state.runId) await this.#record(view, costSoFar(view));
@@ -191,25 +191,25 @@ export class CodingTask {
     // Store the memories that a crash, `skein approve` or `skein reject` left pending. Any that fail stay pending for the next
     // call.
     const memory = fleetMemory(this.#ctx, this.#signal);
-    if (memory !== null) await learnPending(this.#place.places, run, memory).catch(() => {});
+    if (memory !== null) await learnPending(this.#workplace.places, run, memory).catch(() => {});
     return view;
   }
 
   async #drop(run: string, id: string): Promise<void> {
-    await this.#count(run, id).catch((error: unknown) => {
+    await this.#readAndCount(run, id).catch((error: unknown) => {
       if (!(error instanceof NonRetryableError)) throw error; // a run that cannot be read can still be removed
     });
-    await this.#place.drop(run, this.#runs);
+    await this.#workplace.drop(run, this.#runs);
   }
 
   /** The newest commit of the call's branch on the remote, or null. */
-  async #pushed(): Promise<string | null> {
+  async #remoteTip(): Promise<string | null> {
     const { branch } = this.#request;
-    return branch === undefined ? null : this.#place.remote.pushed(branch, this.#signal);
+    return branch === undefined ? null : this.#workplace.remote.pushed(branch, this.#signal);
   }
 
   /** Returns the next session that the call needs (a merge, a reply, a resume or a new run), or null if there is none. */
-  async #due(found: Found | null, pushed: string | null): Promise<Session | null> {
+  async #nextSession(found: CurrentRun | null, pushed: string | null): Promise<Session | null> {
     if (found === null) return this.#restart(pushed);
     const { reply, update } = this.#request;
     const { awaitsBudget, merges, mergesInto } = this.#state;
@@ -219,7 +219,7 @@ export class CodingTask {
     const send: Session = async (limits) => {
       const options = { ...limits, id, by: reply!.by, edits: false };
       const replied = await this.#runs.reply(run, view.tasks[0]!.spec.id, reply!.text, options);
-      return (await this.#accepted(run, replied)).resumed;
+      return (await this.#unwrapOrRetry(run, replied)).resumed;
     };
     const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
     const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
@@ -227,13 +227,13 @@ export class CodingTask {
     const isDone = mergesInto !== undefined && view.tasks[0]!.attempts.length === 0 && view.tasks[0]!.merge === undefined;
     if (isStopped && !isDone) return isUnsent ? send : resume;
     const merge = async (name: string, commit: string): Promise<Session | null> =>
-      merges.includes(name) || (await this.#place.remote.contains(view.run.tip, commit))
+      merges.includes(name) || (await this.#workplace.remote.contains(view.run.tip, commit))
         ? null
         : (limits) => this.#merge(run, commit, { ...limits, id: name, isDone });
     const isUpdating = update === true && !merges.includes(`update-${id}`);
     return (
       (pushed === null ? null : await merge(`pushed-${pushed}`, pushed)) ??
-      (isUpdating ? await merge(`update-${id}`, (await this.#place.remote.base(this.#signal)).commit) : null) ??
+      (isUpdating ? await merge(`update-${id}`, (await this.#workplace.remote.base(this.#signal)).commit) : null) ??
       (isUnsent ? send : isStopped ? resume : null)
     );
   }
@@ -250,19 +250,19 @@ export class CodingTask {
   async #restart(pushed: string | null): Promise<Session | null> {
     const { task, title, update, approve, branch } = this.#request;
     const { verdict, recent } = this.#state;
-    const { remote } = this.#place;
+    const { remote } = this.#workplace;
     const commit = verdict?.commit ?? null;
     const isLost = branch !== undefined && commit !== null && (pushed === null || !(await remote.contains(pushed, commit)));
     const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
-    const isAsked = this.#hasUnsentReply() || isLost || isApproved;
-    if (verdict !== null && !isAsked) {
+    const needsRun = this.#hasUnsentReply() || isLost || isApproved;
+    if (verdict !== null && !needsRun) {
       const isBehind = async (): Promise<boolean> => !(await remote.contains(commit!, (await remote.base(this.#signal)).commit));
       const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isBehind()));
       if (isCurrent || verdict.state !== 'landed') return null;
     }
     if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
     const landed = verdict === null ? (recent.length === 0 ? this.#state.mergesInto : undefined) : commit!;
-    const mergesInto = isAsked || pushed === null ? undefined : landed;
+    const mergesInto = needsRun || pushed === null ? undefined : landed;
     const notes =
       this.#state.noted.length > 0 || this.#state.running > 0
         ? [{ note: 'the task starts again, because its run is not on this machine' }]
@@ -280,18 +280,18 @@ export class CodingTask {
   ): Promise<LiveRun> {
     const { task, attributes = {}, reply } = this.#request;
     const { conversation, runId, mergesInto } = fresh;
-    const base = await this.#place.remote.base(this.#signal);
-    const from = mergesInto ?? (pushed === null || (await this.#place.remote.contains(base.commit, pushed)) ? null : pushed);
+    const base = await this.#workplace.remote.base(this.#signal);
+    const from = mergesInto ?? (pushed === null || (await this.#workplace.remote.contains(base.commit, pushed)) ? null : pushed);
     const earlier = this.#hasUnsentReply() ? [...fresh.earlier, { id: this.#ctx.message.id, ...reply! }] : fresh.earlier;
     const text = taskText(this.#request, earlier, from !== null);
     const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
-    const request = { ...(await this.#place.request()), tasks, costMax, base: { ...base, commit: from ?? base.commit } };
+    const request = { ...(await this.#workplace.request()), tasks, costMax, base: { ...base, commit: from ?? base.commit } };
     const prepared = orFail(await this.#runs.prepare(request));
-    const foreign = from !== null && from !== fresh.pushed?.commit ? { hasPushes: true as const } : {};
-    await this.#save({ ...fresh, ...foreign, earlier, call: this.#call(), isContinued: from !== null }, notes);
+    const pushesFlag = from !== null && from !== fresh.pushed?.commit ? { hasPushes: true as const } : {};
+    await this.#save({ ...fresh, ...pushesFlag, earlier, call: this.#callRecord(), isContinued: from !== null }, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
-      await this.#runs.start(prepared, { caller: { agent: this.#place.name, task, conversation, id: runId!, ...this.#cluster } }),
+      await this.#runs.start(prepared, { caller: { agent: this.#workplace.name, task, conversation, id: runId!, ...this.#cluster } }),
     );
     // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.
     if (mergesInto !== undefined) live.drain();
@@ -300,7 +300,7 @@ export class CodingTask {
 
   async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
     if (options.id.startsWith('pushed-')) await this.#save({ ...this.#state, hasPushes: true });
-    const { resumed } = await this.#accepted(run, await this.#runs.merge(run, commit, { ...options, by: this.#place.name }));
+    const { resumed } = await this.#unwrapOrRetry(run, await this.#runs.merge(run, commit, { ...options, by: this.#workplace.name }));
     // If the process crashes before this is stored, the run recognizes the repeated merge by its id.
     const state = { ...this.#state, merges: [...this.#state.merges, options.id].slice(-MERGES_KEPT) };
     if (resumed === null) await this.#save(state);
@@ -309,7 +309,7 @@ export class CodingTask {
   }
 
   /** Approves the held change if the call names it, and returns whether it did. The checks run again, but no agent starts. */
-  async #approve({ run, view }: Found): Promise<boolean> {
+  async #approve({ run, view }: CurrentRun): Promise<boolean> {
     const { approve } = this.#request;
     const task = view.tasks.find(({ state }) => state === 'held');
     if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
@@ -318,8 +318,8 @@ export class CodingTask {
     // The same change may be held again for new reasons, which this approval does not cover.
     if (approval?.message === message && approval.step !== task.step) return false;
     await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null, change: undefined });
-    noteCall(this.#place.places, run, message);
-    const kill = (): unknown => callHost(this.#place.places.hostFile(run), { verb: 'kill' }, KILL_MS);
+    noteCall(this.#workplace.places, run, message);
+    const kill = (): unknown => callHost(this.#workplace.places.hostFile(run), { verb: 'kill' }, KILL_MS);
     orRetry(await this.#stoppable(kill, this.#runs.review(run, { task: task.spec.id, decision: 'approve', ...approve })));
     return true;
   }
@@ -330,22 +330,22 @@ export class CodingTask {
     let recording = Promise.resolve();
     const record = (task: () => Promise<void>): void => void (recording = recording.then(task).catch(() => live.kill()));
     record(async () => {
-      await this.#save({ ...this.#state, call: this.#call(), verdict: null, change: undefined, awaitsBudget: false }, [
+      await this.#save({ ...this.#state, call: this.#callRecord(), verdict: null, change: undefined, awaitsBudget: false }, [
         { note: `working in run ${live.run} of ${this.#runs.repository}` },
       ]);
-      noteCall(this.#place.places, live.run, this.#ctx.message.id);
+      noteCall(this.#workplace.places, live.run, this.#ctx.message.id);
     });
     const target = process.env['SKEIN_NOTIFY'] ?? '';
     const notifier = target === '' ? null : new Notifier(this.#runs.repository, live.run, target);
     const unsubscribe = live.onChange((view) => {
-      notifier?.see(view);
+      notifier?.update(view);
       record(() => this.#record(view, view.run.spent));
     });
     await ended.catch(() => {}).finally(unsubscribe);
     await recording;
     const view = await ended;
     await this.#record(view, view.run.spent);
-    notifier?.see(view);
+    notifier?.update(view);
     const failures = (await notifier?.close()) ?? [];
     // Record only the ids of memories, because a ledger cannot be erased.
     const { remembered = [], notes = [] } = view.memory ?? {};
@@ -366,11 +366,11 @@ export class CodingTask {
   }
 
   /** Pushes the landed work if the call names a branch, then stores and returns the verdict. */
-  async #conclude({ run, view, version }: Found, pushed: string | null): Promise<CodingVerdict> {
+  async #conclude({ run, view, version }: CurrentRun, pushed: string | null): Promise<CodingVerdict> {
     const { branch } = this.#request;
-    const { remote, places } = this.#place;
+    const { remote, places } = this.#workplace;
     const { tip, landed } = view.run;
-    const outcome = verdictOf(view);
+    const outcome = buildVerdict(view);
     let commit = landed > 0 || this.#state.isContinued === true ? tip : null;
     if (branch !== undefined && commit !== null && pushed !== null && !(await remote.contains(tip, pushed))) {
       // The merge of the commits that others pushed has not landed, and the verdict says why.
@@ -384,11 +384,11 @@ export class CodingTask {
       await this.#save({ ...this.#state, pushed: { branch, commit } });
     }
     const [cost, before] = [totalCost(this.#state), this.#state.verdict];
-    const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${dollars(cost)}.\n` : '';
-    const foreign = this.#state.hasPushes === true ? { hasPushes: true as const } : {};
+    const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${formatDollars(cost)}.\n` : '';
+    const pushesFlag = this.#state.hasPushes === true ? { hasPushes: true as const } : {};
     const verdict = {
       ...outcome,
-      ...foreign,
+      ...pushesFlag,
       description: outcome.description + restarted,
       commit,
       costUsd: cost / 1e6,
@@ -396,16 +396,16 @@ export class CodingTask {
     };
     if (before?.version === version && before.commit === commit) return verdict;
     const { root, sound } = orFail(await this.#runs.verify(run));
-    const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${dollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
+    const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
     const change = await readChange(this.#runs.repository, view);
-    await this.#save({ ...this.#state, call: this.#call(), verdict, change, mergesInto: undefined }, [
+    await this.#save({ ...this.#state, call: this.#callRecord(), verdict, change, mergesInto: undefined }, [
       { note, run, verdict: verdict.state, commit, cost, root },
     ]);
     return verdict;
   }
 
   /** The terms and the end user of this call, stored so that a person's later reply can repeat them. */
-  #call(): NonNullable<TaskState['call']> {
+  #callRecord(): NonNullable<TaskState['call']> {
     const { task, title, text, attributes, branch } = { ...this.#state.call?.terms, ...this.#request };
     const { correlation, user = this.#state.call?.user } = this.#ctx.message;
     const terms = {
@@ -422,9 +422,9 @@ export class CodingTask {
    * Unwraps a run's answer. A halt, a daily budget, a full disk or another process is temporary and is retried; any other refusal
    * is final.
    */
-  async #accepted<T>(run: string, outcome: Outcome<T>): Promise<T> {
+  async #unwrapOrRetry<T>(run: string, outcome: Outcome<T>): Promise<T> {
     if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') return orRetry(outcome);
-    await this.#count(run, this.#state.runId!);
+    await this.#readAndCount(run, this.#state.runId!);
     return orFail(outcome);
   }
 
@@ -434,7 +434,7 @@ export class CodingTask {
     const state = {
       ...withCost(this.#state, runId!, cost, view),
       running: costSoFar(view),
-      recent: remarksOf(view),
+      recent: collectRemarks(view),
       noted: [...noted, ...fresh.map(([key]) => key)],
     };
     await this.#save(
@@ -442,7 +442,7 @@ export class CodingTask {
       fresh.map(([, note]) => ({ note })),
     );
     const counted = Math.max(state.running, state.counted[runId!]?.cost ?? 0);
-    if (this.#cluster !== null) updateCaller(this.#place.places, view.run.spec.run, { ...this.#cluster, counted });
+    if (this.#cluster !== null) updateCaller(this.#workplace.places, view.run.spec.run, { ...this.#cluster, counted });
   }
 
   async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {

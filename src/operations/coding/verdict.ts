@@ -24,7 +24,7 @@ export function isInterrupted(view: RunView): boolean {
   return (phase !== 'stopped' && phase !== 'finished') || (INTERRUPTIONS.has(reason) && hasWorkLeft(view));
 }
 
-export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
+export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
   const { run, tasks } = view;
   const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
@@ -37,13 +37,13 @@ export function verdictOf(view: RunView): Omit<CodingVerdict, 'commit' | 'costUs
     completion: last === undefined ? '' : completionText(last.verdicts, last.verifiedBy ?? [], last.newTests),
     description: pullRequestText(view).body,
   };
-  const said = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
-  if (state === 'landed') return { ...common, state, message: said };
+  const lastMessage = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';
+  if (state === 'landed') return { ...common, state, message: lastMessage };
   if (state === 'needs-input')
-    return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? said };
+    return { ...common, state, message: messages.findLast(({ from }) => from === 'agent')?.text ?? lastMessage };
   if (state === 'held')
     return { ...common, state, message: needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n') };
-  const limit = run.reason === 'budget' ? `${dollars(run.spent)} of ${dollars(run.spec.limits.costMax ?? 0)} is spent` : '';
+  const limit = run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(run.spec.limits.costMax ?? 0)} is spent` : '';
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
   return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
 }
@@ -73,11 +73,11 @@ function formatOutcome(
   return [
     isLanded ? `landed as ${task.commit}` : [outcome, ...new Set(violations.map(({ rule }) => rule))].join(', '),
     ...(isLanded ? task.verdicts : verdicts).map(({ check, status }) => `check ${check} ${CHECK_RESULTS[status] ?? status}`),
-    cost === null ? 'unknown cost' : dollars(cost),
-    ...(reviewCost === undefined ? [] : [`review ${dollars(reviewCost)}`]),
+    cost === null ? 'unknown cost' : formatDollars(cost),
+    ...(reviewCost === undefined ? [] : [`review ${formatDollars(reviewCost)}`]),
   ].join('; ');
 }
 
-export function dollars(micros: number): string {
+export function formatDollars(micros: number): string {
   return `$${(micros / 1e6).toFixed(2)}`;
 }

@@ -3,11 +3,11 @@ import { readdirSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.ts';
 import { readCaller, type RunCaller } from '../../features/run/caller.ts';
-import { type Overrides, requestOf, settingsOf, skeinFile } from '../../features/run/config/index.ts';
+import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/run/config/index.ts';
 import { storeVersion } from '../../features/run/reputation/archive.ts';
 import type { RunRequest } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
-import { type Places, placesOf } from '../../runtime/embedded/index.ts';
+import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
 import { openRuns, type Runs } from '../repo/index.ts';
 import type { CodingAgentOptions } from './options.ts';
 import { Remote } from './remote.ts';
@@ -24,7 +24,7 @@ export class Workplace {
    */
   #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
   /** For each task, a promise that resolves when its latest step has ended. */
-  readonly #turns = new Map<string, Promise<unknown>>();
+  readonly #lastSteps = new Map<string, Promise<unknown>>();
   readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
   static async open(name: string, options: CodingAgentOptions): Promise<Workplace> {
@@ -33,7 +33,7 @@ export class Workplace {
 
   private constructor(name: string, options: CodingAgentOptions, runs: Runs) {
     [this.name, this.#options, this.runs] = [name, options, runs];
-    this.places = placesOf(runs.repository);
+    this.places = repositoryPlaces(runs.repository);
     this.remote = new Remote(runs.repository, options);
   }
 
@@ -48,7 +48,7 @@ export class Workplace {
       all: (flag) => (flag === 'agent' ? [agent].flat() : []),
     };
     const file = orFail(await skeinFile(repository));
-    const configured = orFail(requestOf(repository, flags, process.env, file, orFail(settingsOf(flags, process.env, file))));
+    const configured = orFail(buildRunRequest(repository, flags, process.env, file, orFail(resolveSettings(flags, process.env, file))));
     const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
     const request = { ...directory, ...configured, ...overrides };
     return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };
@@ -58,7 +58,7 @@ export class Workplace {
    * Runs the steps of a task one at a time. An aborted step may still be stopping its run, so the next step waits for it, and so
    * does closing the fleet.
    */
-  inTurn<T>(task: string, runtime: AgentRuntime, step: (closed: AbortSignal) => Promise<T>): Promise<T> {
+  runExclusive<T>(task: string, runtime: AgentRuntime, step: (closed: AbortSignal) => Promise<T>): Promise<T> {
     if (!this.#runtimes.has(runtime)) {
       const own = { closed: new AbortController(), steps: new Set<Promise<unknown>>() };
       this.#runtimes.set(runtime, own);
@@ -73,7 +73,7 @@ export class Workplace {
 
   /** Runs `work` between the steps of a task, or not at all if one is running. */
   async ifIdle(task: string, work: () => Promise<void>): Promise<void> {
-    if (!this.#turns.has(task)) await this.#enqueue(task, work, new Set());
+    if (!this.#lastSteps.has(task)) await this.#enqueue(task, work, new Set());
   }
 
   async drop(run: string, runs: Runs = this.runs): Promise<void> {
@@ -83,37 +83,37 @@ export class Workplace {
   }
 
   #enqueue<T>(task: string, step: () => Promise<T>, steps: Set<Promise<unknown>>): Promise<T> {
-    const result = Promise.resolve(this.#turns.get(task)).then(step);
+    const result = Promise.resolve(this.#lastSteps.get(task)).then(step);
     const release = (): void => {
       steps.delete(ended);
-      if (this.#turns.get(task) === ended) this.#turns.delete(task);
+      if (this.#lastSteps.get(task) === ended) this.#lastSteps.delete(task);
     };
     const ended = result.then(release, release);
     steps.add(ended);
-    this.#turns.set(task, ended);
+    this.#lastSteps.set(task, ended);
     return result;
   }
 
   /** The runs of one task's conversation, oldest first. */
-  runsOf(conversation: string): (RunCaller & { readonly run: string })[] {
-    return this.owned().filter((caller) => caller.conversation === conversation);
+  runsForConversation(conversation: string): (RunCaller & { readonly run: string })[] {
+    return this.ownedRuns().filter((caller) => caller.conversation === conversation);
   }
 
   versions(): Map<string, string> {
-    return new Map(this.owned().map(({ task, version }) => [task, version]));
+    return new Map(this.ownedRuns().map(({ task, version }) => [task, version]));
   }
 
-  versionOf(run: string): string {
+  runVersion(run: string): string {
     return storeVersion(this.places.store(run));
   }
 
   /** The runs of all this agent's tasks, oldest first. */
-  owned(): (RunCaller & { readonly run: string; readonly version: string })[] {
+  ownedRuns(): (RunCaller & { readonly run: string; readonly version: string })[] {
     const directory = join(this.places.home, 'runs');
     const names = statSync(directory, { throwIfNoEntry: false }) === undefined ? [] : readdirSync(directory);
     const runs = names.filter((name) => /^\d+$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
     const entries = runs.map((run) => {
-      const [version, known] = [this.versionOf(run), this.#callers.get(run)];
+      const [version, known] = [this.runVersion(run), this.#callers.get(run)];
       return [
         run,
         version !== '' && known?.version === version ? known : { version, caller: readCaller(this.places, run) },

@@ -2,10 +2,10 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
-import { deadLettersOf, settleLetter } from '../../platform/dead-letters.ts';
+import { readDeadLetters, retryOrDropLetter } from '../../platform/dead-letters.ts';
 import { listHosts } from '../../platform/home-hosts.ts';
 import { unwrap } from '../../platform/problem.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
 import { FLOW_HOST, requireHost } from '../host-names.ts';
 import { hostStore } from '../ledger/verify-all.ts';
@@ -21,7 +21,7 @@ export async function openLetters(directory: Directory, { host, isWord }: Letter
   const hosts = [...listed.hosts, ...(isWord ? [] : runStore(home, host))].flatMap(({ label, store }) => {
     if (label !== (host ?? label) || moved.some((name) => label === FLOW_HOST + name)) return [];
     try {
-      return [letterStore(home, label, store, deadLettersOf(store))];
+      return [letterStore(home, label, store, readDeadLetters(store))];
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       unreadable.push(`the dead letters of ${label} cannot be read: ${error.message}`);
@@ -43,7 +43,7 @@ async function openMain(
   if (isHost && word === null) return null;
   const name = isHost ? requireHost(listed.hosts, word!, home).label : unwrap(chosen);
   const letters = unwrap(await runs.deadLetters(name));
-  const places = placesOf(dirname(home), process.env, home);
+  const places = repositoryPlaces(dirname(home), process.env, home);
   return letterStore(home, name, hostStore(places, name) ?? places.store(name), letters);
 }
 
@@ -66,6 +66,6 @@ function letterStore(home: string, host: string, store: string, letters: LetterS
       (await import('../../features/flow/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
     source: async () =>
       fleet === null ? null : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
-    settle: (key, action, { person, from } = {}) => settleLetter({ run: host, store }, key, action, person, from),
+    settle: (key, action, { person, from } = {}) => retryOrDropLetter({ run: host, store }, key, action, person, from),
   };
 }

@@ -1,5 +1,5 @@
 /** Reads the fleets and flows of a state directory for its `Deployment`: their state, logs, messages and approvals. */
-import { readApprovals, signersOf } from '../../features/flow/approval-store.ts';
+import { readApprovals, openSigners } from '../../features/flow/approval-store.ts';
 import { decideEdition, readFlows } from '../../features/flow/inspect.ts';
 import { listHosts } from '../../platform/home-hosts.ts';
 import { readDecisions } from '../../platform/host-decisions.ts';
@@ -41,5 +41,5 @@ export async function openStoredFleet(home: string, name: string): Promise<Store
 
 export function openApprovals({ home, moved }: Directory): StoredApprovals {
   const { flows, unreadable } = readApprovals(home);
-  return { flows: flows.filter(({ name }) => !moved.includes(name)), unreadable, signers: async () => () => signersOf(home) };
+  return { flows: flows.filter(({ name }) => !moved.includes(name)), unreadable, signers: async () => () => openSigners(home) };
 }

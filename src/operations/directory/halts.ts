@@ -12,7 +12,7 @@ import type { HaltPlan } from '../types.ts';
 import type { Directory } from './directory.ts';
 
 /** The scopes that are suggested as halt targets: the mesh, runs, named fleets and their non-system agents. */
-const OFFERED = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
+const SUGGESTED_SCOPE = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|agent\/[^:/]+:(?!skein-).+)$/;
 
 export function directoryHalts(directory: Directory): HaltControl {
   const { home, runs } = directory;
@@ -23,7 +23,7 @@ export function directoryHalts(directory: Directory): HaltControl {
       const report = unwrap(await (await runsFor(person)).halt(request));
       return withEnclosingRuns(await withStoppedAgents(report, home), directory);
     },
-    active: async () => unwrap(haltsIn(home).look()),
+    active: async () => unwrap(haltsIn(home).listReadOnly()),
     list: async () => unwrap(await (await runs()).halts()),
     async resume(ids, reason, { key, person }) {
       const [fleet, reports]: [Fleet, ResumeReport[]] = [await runsFor(person), []];
@@ -68,7 +68,7 @@ async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   const running = halts
     .running()
     .map(({ who, scopes, activityScopes = [] }) => ({ who, scopes: [...scopes, ...activityScopes] }));
-  const offered = running.flatMap(({ scopes }) => scopes).filter((one) => OFFERED.test(one));
+  const offered = running.flatMap(({ scopes }) => scopes).filter((one) => SUGGESTED_SCOPE.test(one));
   const names = running
     .filter((one) => scope === 'global' || one.scopes.includes(scope))
     .map(({ who, scopes }) => (scopes.includes(who.replace(' ', '/')) ? who.replace(' ', '/') : participantName(who)));

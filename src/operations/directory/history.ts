@@ -25,14 +25,14 @@ export async function verify(directory: Directory, request: VerifyRequest): Prom
     const report = unwrap(await (request.inBackground === true ? verifyInThread(home, against) : runs.verifyAll(against)));
     return { of: 'directory', report };
   }
-  const name = await ledgerNamed(runs, ledger);
+  const name = await resolveLedgerName(runs, ledger);
   const options = { ...(against === null ? {} : { against }), ...(keys === null ? {} : { keys }) };
   return { of: NOT_A_RUN.test(name) ? 'ledger' : 'run', name, report: unwrap(await runs.verify(name, options)) };
 }
 
 export async function prove(directory: Directory, ledger: string | null, index: number): Promise<EntryProofReport> {
   const runs = await directory.runs();
-  return unwrap(await runs.prove(await ledgerNamed(runs, ledger), index));
+  return unwrap(await runs.prove(await resolveLedgerName(runs, ledger), index));
 }
 
 /**
@@ -40,22 +40,22 @@ export async function prove(directory: Directory, ledger: string | null, index: 
  * idempotency key.
  */
 export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
-  const across = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
+  const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
   if (subject.startsWith('halt/') || (named === null && /^[0-9a-f]{32}$/.test(subject)))
-    return { ...unwrap(await across()), run: null };
+    return { ...unwrap(await explainAcrossHosts()), run: null };
   const chosen = await chosenRun(runs, named);
-  if (!chosen.ok && named === null) return { ...unwrap(await across()), run: null };
+  if (!chosen.ok && named === null) return { ...unwrap(await explainAcrossHosts()), run: null };
   const run = unwrap(chosen);
-  const ofRun = await runs.explain(run, subject);
-  if (!ofRun.ok && named === null) {
-    const ofMessage = await across();
-    if (ofMessage.ok || ofMessage.problem.kind === 'refused' || ofMessage.problem.details.length > 0)
-      return { ...unwrap(ofMessage), run: null };
+  const runExplanation = await runs.explain(run, subject);
+  if (!runExplanation.ok && named === null) {
+    const messageExplanation = await explainAcrossHosts();
+    if (messageExplanation.ok || messageExplanation.problem.kind === 'refused' || messageExplanation.problem.details.length > 0)
+      return { ...unwrap(messageExplanation), run: null };
   }
-  return { ...unwrap(ofRun), run };
+  return { ...unwrap(runExplanation), run };
 }
 
-async function ledgerNamed(runs: Fleet, word: string | null): Promise<string> {
+async function resolveLedgerName(runs: Fleet, word: string | null): Promise<string> {
   const name = word === null ? null : storedName(word);
   if (name !== null && NOT_A_RUN.test(name)) return name;
   const run = await chosenRun(runs, word);

@@ -8,11 +8,11 @@ import { readFlows } from '../../features/flow/inspect.ts';
 import { listMemories } from '../../features/memory/stored.ts';
 import { readShards } from '../../features/shards/inspect.ts';
 import { displayName } from '../../platform/host-address.ts';
-import { deadLettersOf } from '../../platform/dead-letters.ts';
-import { healthOf, type StoredHost } from '../../platform/home-hosts.ts';
+import { readDeadLetters } from '../../platform/dead-letters.ts';
+import { fetchHostHealth, type StoredHost } from '../../platform/home-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
-import { type Attention, attentionOfFlow, attentionOfHalt, attentionOfHost, attentionOfLetters } from '../attention.ts';
-import { stateOfHost } from '../attention.ts';
+import { type Attention, flowAttention, haltAttention, hostAttention, deadLetterAttention } from '../attention.ts';
+import { hostState } from '../attention.ts';
 import { findHost } from '../host-names.ts';
 import type { HostRow, HostsStatus } from '../status.ts';
 
@@ -31,8 +31,8 @@ export async function inspectHosts(
     home,
     halts,
     attention: [
-      ...halts.map(attentionOfHalt),
-      ...flows.flatMap(attentionOfFlow),
+      ...halts.map(haltAttention),
+      ...flows.flatMap(flowAttention),
       ...inspected.flatMap(({ attention }) => attention),
       ...[...new Set([...unreadable, ...read.unreadable])].map((what): Attention => ({
         kind: 'unreadable',
@@ -54,24 +54,24 @@ export async function inspectHosts(
 
 async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; readonly attention: readonly Attention[] }> {
   const { label: name, pid } = host;
-  const health = await healthOf(host);
+  const health = await fetchHostHealth(host);
   const deadLetters = countLetters(host);
   const attention = [
-    ...attentionOfHost(host, health),
-    ...attentionOfLetters(name, deadLetters ?? 0, `skein dlq --run ${shellWord(displayName(name))}`),
+    ...hostAttention(host, health),
+    ...deadLetterAttention(name, deadLetters ?? 0, `skein dlq --run ${shellWord(displayName(name))}`),
   ];
   // An exhausted budget has its own entry.
   for (const { rule, detail, runbook } of health?.alerts ?? [])
     if (rule !== 'budget-exhausted') attention.push({ kind: 'alert', subject: name, what: `${rule}: ${detail}`, next: runbook });
   return {
-    row: { name, state: stateOfHost(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
+    row: { name, state: hostState(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
     attention,
   };
 }
 
 function countLetters({ store }: StoredHost): number | null {
   try {
-    return deadLettersOf(store).length;
+    return readDeadLetters(store).length;
   } catch (error) {
     if ((error as Error).name !== 'StoreError') throw error;
     return null;

@@ -1,10 +1,10 @@
 /** The status, health and metrics of a state directory. */
-import { healthOf, listHosts, type StoredHost } from '../../platform/home-hosts.ts';
+import { fetchHostHealth, listHosts, type StoredHost } from '../../platform/home-hosts.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
-import { attentionOfHost, type Health } from '../attention.ts';
-import { haltWords } from '../halt-text.ts';
+import { hostAttention, type Health } from '../attention.ts';
+import { formatHalt } from '../halt-text.ts';
 import { requireHost } from '../host-names.ts';
-import { formatSamples, type Metrics, samplesIn } from '../metrics.ts';
+import { formatSamples, type Metrics, sampleLines } from '../metrics.ts';
 import { chosenRun } from '../run-names.ts';
 import type { DirectoryStatus } from '../status.ts';
 import type { Directory } from './directory.ts';
@@ -21,7 +21,7 @@ export async function readStatus(directory: Directory, subject: string | null): 
   const read = await runs.halts();
   const halts = read.ok ? read.value : [];
   if (!chosen.ok && !hasHosts)
-    throw new ProblemError({ ...chosen.problem, details: [...chosen.problem.details, ...halts.map(haltWords)] });
+    throw new ProblemError({ ...chosen.problem, details: [...chosen.problem.details, ...halts.map(formatHalt)] });
   const hosts = subject === null ? listed.hosts : [requireHost(listed.hosts, subject, home)];
   const unreadable = [...(subject === null ? listed.unreadable : []), ...(read.ok ? [] : [read.problem.what])];
   const { inspectHosts } = await import('./hosts.ts');
@@ -30,9 +30,9 @@ export async function readStatus(directory: Directory, subject: string | null): 
 
 export async function readHealth(home: string): Promise<Health> {
   const { hosts, unreadable } = listHosts(home);
-  const healths = await Promise.all(hosts.map(healthOf));
+  const healths = await Promise.all(hosts.map(fetchHostHealth));
   return {
-    attention: hosts.flatMap((host, i) => attentionOfHost(host, healths[i]!)),
+    attention: hosts.flatMap((host, i) => hostAttention(host, healths[i]!)),
     alerts: hosts.flatMap(({ label }, i) =>
       (healths[i]?.alerts ?? []).map(({ rule, detail }) => ({ subject: label, rule, detail })),
     ),
@@ -49,13 +49,13 @@ export async function readMetrics(directory: Directory, subject: string | null):
   const hosts = subject === null || run !== null ? all : [requireHost(all, subject, home)];
   const text = run === null ? '' : unwrap(await runs.metrics(run));
   if (hosts.length === 0) return { run, text };
-  const samples = await Promise.all(hosts.map(samplesOfHost));
-  return { run, hosts: hosts.map(({ label }) => label), text: formatSamples([...samplesIn(text), ...samples.flat()]) };
+  const samples = await Promise.all(hosts.map(hostSamples));
+  return { run, hosts: hosts.map(({ label }) => label), text: formatSamples([...sampleLines(text), ...samples.flat()]) };
 }
 
 /** `skein_host_up` is 0 for a host that does not answer or has failed. */
-async function samplesOfHost(host: StoredHost): Promise<string[]> {
-  const health = await healthOf(host);
+async function hostSamples(host: StoredHost): Promise<string[]> {
+  const health = await fetchHostHealth(host);
   const label = `host="${host.label.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
   const up = { metric: 'skein_host_up', labels: '', value: health?.failure === null ? 1 : 0 };
   return [up, ...(health?.measured ?? [])].map(

@@ -34,7 +34,7 @@ export interface Cluster extends CipherSource {
  * The ledger heads of all reachable partitions, or of the one with this name: `fleet/shop/3` or `shop/3`. The bare fleet name
  * means all.
  */
-export async function partitionsOf(
+export async function findPartitions(
   cluster: Cluster,
   name: string | null,
   keys: CipherSource | null = null,
@@ -46,18 +46,18 @@ export async function partitionsOf(
   if (name === null || name === fleet.name) return { ok: true, value: all };
   const named = all.filter((head) => head.name === name || ledgerName(head) === storedName(name));
   if (named.length > 0) return { ok: true, value: named };
-  const away = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(storedName(name)));
-  if (away !== undefined) return refuse('missing', away.problem, [], 'skein doctor');
+  const unreachedRegion = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(storedName(name)));
+  if (unreachedRegion !== undefined) return refuse('missing', unreachedRegion.problem, [], 'skein doctor');
   return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
 }
 
 export async function explainInCluster(cluster: Cluster, subject: string): Promise<Outcome<Explanation>> {
-  const heads = await partitionsOf(cluster, null, cluster);
+  const heads = await findPartitions(cluster, null, cluster);
   if (!heads.ok) return heads;
   const hosts = new Map<string, History>(heads.value.map((head) => [ledgerName(head), new PostgresHistory(head.database, head)]));
   const unread = (await cluster.stores()).unreached.map(({ problem }) => problem);
-  const each = `partition of the fleet ${cluster.fleet.name}${unread.length === 0 ? '' : ' that was read'}`;
-  const explained = await explainAcross(hosts, subject, each);
+  const hostDescription = `partition of the fleet ${cluster.fleet.name}${unread.length === 0 ? '' : ' that was read'}`;
+  const explained = await explainAcross(hosts, subject, hostDescription);
   if (!explained.ok) return { ok: false, problem: { ...explained.problem, details: [...explained.problem.details, ...unread] } };
   const { lines } = explained.value;
   const notes = unread.map((what) => ({ ...lines.at(-1)!, entry: null, kind: 'incomplete', who: 'explain', what }));
@@ -69,7 +69,7 @@ export async function pruneCluster(
   cluster: Cluster,
   { host, before, dryRun }: Omit<PruneOptions, 'home'>,
 ): Promise<Outcome<readonly PrunedHost[]>> {
-  const heads = await partitionsOf(cluster, host, cluster);
+  const heads = await findPartitions(cluster, host, cluster);
   if (!heads.ok) return heads;
   const pruned: PrunedHost[] = [];
   for (const [database, own] of Map.groupBy(heads.value, (head) => head.database))

@@ -12,11 +12,11 @@ export function formatEntry(kind: string, body: Body | null): string {
   if (kind === 'activity.intent') return `${String(body.key)} scheduled${body.attempt === 1 ? '' : ' again'}`;
   if (kind === 'activity.outcome') return String(body.status);
   if (typeof body.letter === 'string') {
-    const ofLetter = formatLetterEntry(kind, body.letter, body);
-    if (ofLetter !== null) return ofLetter;
+    const letterText = formatLetterEntry(kind, body.letter, body);
+    if (letterText !== null) return letterText;
   }
-  const ofFlow = kind === 'decision' ? formatFlowDecision(body) : null;
-  if (ofFlow !== null) return ofFlow;
+  const flowText = kind === 'decision' ? formatFlowDecision(body) : null;
+  if (flowText !== null) return flowText;
   if (kind === 'decision' && typeof body.merge === 'string' && typeof body.task === 'string')
     return `${String(body.by)} asked to merge ${body.merge.slice(0, 9)}`;
   if (kind === 'decision' && typeof body.merging === 'string')

@@ -8,7 +8,7 @@ import { Trace, type TracedEntry } from './message-trace.ts';
 export const LINES_MAX = 500; // enough for a task with 100 attempts; further lines are left out and counted
 
 /** A line, the id of the message that it belongs to (`of`), and the host whose ledger has it, if any. */
-interface Placed {
+interface TraceLine {
   readonly line: ExplanationLine;
   readonly of: string;
   readonly host: string | null;
@@ -24,15 +24,15 @@ export function explainMessage(stores: ReadonlyMap<string, string>, subject: str
   return explainAcross(hosts, subject, 'host in this state directory');
 }
 
-/** Like `explainMessage`, for any histories. `each` describes such a host, for the error that none of them has the message. */
+/** Like `explainMessage`, for any histories. `hostDescription` describes such a host, for the error that none of them has the message. */
 export async function explainAcross(
   hosts: ReadonlyMap<string, History>,
   subject: string,
-  each: string,
+  hostDescription: string,
 ): Promise<Outcome<Explanation>> {
   const trace = new Trace(hosts);
   await trace.follow(subject);
-  const all = ordered(trace);
+  const all = orderCausally(trace);
   const shown = all.length <= LINES_MAX ? all : excerpt(all, subject);
   const problems: string[] = [];
   const prunings: { readonly name: string; readonly before: number }[] = [];
@@ -56,7 +56,7 @@ export async function explainAcross(
   const describe = ({ before }: { readonly before: number }): string =>
     `history before ${new Date(before).toISOString()} was pruned`;
   if (shown.length === 0) {
-    const what = `no ${each} has a record of message ${subject}`;
+    const what = `no ${hostDescription} has a record of message ${subject}`;
     const details = prunings.map((one) => `${one.name}: ${describe(one)}`);
     return refuse('missing', details.length === 0 ? what : `${what}; it may have been pruned`, details, 'skein verify --all');
   }
@@ -81,35 +81,35 @@ export async function explainAcross(
 }
 
 /** The lines that name the subject, filled up with the earliest of the others. */
-function excerpt(all: readonly Placed[], subject: string): readonly Placed[] {
+function excerpt(all: readonly TraceLine[], subject: string): readonly TraceLine[] {
   const chosen = new Set(all.filter(({ line }) => line.what.includes(subject)).slice(0, LINES_MAX));
   for (const one of all) if (chosen.size < LINES_MAX) chosen.add(one);
   return all.filter((one) => chosen.has(one));
 }
 
 /** Sorts the trace by time, treating no line as earlier than the messages that caused it. */
-function ordered(trace: Trace): readonly Placed[] {
+function orderCausally(trace: Trace): readonly TraceLine[] {
   const { effects, causes } = trace;
-  const placed: Placed[] = [];
-  const heard = new Map<string, { at: number; readonly cause: string | null }>();
+  const placed: TraceLine[] = [];
+  const arrivals = new Map<string, { at: number; readonly cause: string | null }>();
   for (const { id, cause, line } of trace.messages) {
     if (!effects.has(id) && !causes.has(id)) continue;
     placed.push({ line, of: id, host: null });
-    if (line.at < (heard.get(id)?.at ?? Infinity)) heard.set(id, { at: line.at, cause });
+    if (line.at < (arrivals.get(id)?.at ?? Infinity)) arrivals.set(id, { at: line.at, cause });
   }
   for (const entry of trace.entries) {
     const of = [entry.cause, entry.message].find((id) => id !== null && effects.has(id));
     if (of == null) continue;
     placed.push({ line: withOutcome(entry, trace), of, host: entry.host });
     // The journal dates a message from when its actor handled it, but failed attempts came earlier.
-    const known = heard.get(of);
+    const known = arrivals.get(of);
     if (known !== undefined) known.at = Math.min(known.at, entry.line.at);
   }
   for (const { message, line } of trace.steps) if (effects.has(message)) placed.push({ line, of: message, host: null });
   const keyed = placed.map((one) => {
     const chain = new Set<string>();
-    for (let id: string | null | undefined = one.of; id != null && !chain.has(id); id = heard.get(id)?.cause) chain.add(id);
-    return { one, depth: chain.size, at: [...chain].reduce((at, id) => Math.max(at, heard.get(id)?.at ?? 0), one.line.at) };
+    for (let id: string | null | undefined = one.of; id != null && !chain.has(id); id = arrivals.get(id)?.cause) chain.add(id);
+    return { one, depth: chain.size, at: [...chain].reduce((at, id) => Math.max(at, arrivals.get(id)?.at ?? 0), one.line.at) };
   });
   return keyed.toSorted((a, b) => a.at - b.at || a.depth - b.depth || inHostOrder(a.one.line, b.one.line)).map(({ one }) => one);
 }

@@ -2,17 +2,17 @@
  * `skein explain` for a task or a message of one run: the steps from the first input to the outcome, with times and authors. It
  * reads the run's ledger and journal, and does not need a live host.
  */
-import type { JournaledLife, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
+import type { JournaledIncarnation, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
 import { work } from '../../core/contracts/index.ts';
 import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { readCaller } from '../../features/run/caller.ts';
-import { viewOf } from '../../features/run/projection.ts';
-import { bodyOf, gapsOf, logsIn, stepOf, uncovered, unsound } from '../../features/run/evidence/records.ts';
+import { viewFromRecords } from '../../features/run/projection.ts';
+import { parseEntryBody, journalGaps, readRunLogs, outcomeId, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/evidence/records.ts';
 import { formatEntry } from './entry-text.ts';
 import { LINES_MAX } from './explain-message.ts';
-import { lineOfInput } from './input-text.ts';
+import { inputLine } from './input-text.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 
 const TASKS_MAX = 20; // the most task names listed after a mistyped one
@@ -20,36 +20,36 @@ const TASKS_MAX = 20; // the most task names listed after a mistyped one
 /** The causal path of a task or of a message, oldest first. */
 export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
   const [finding] = verifyLedger(places.store(run)).findings;
-  if (finding !== undefined) return unsound(run, 'explained', [finding.detail]);
-  const read = logsIn(places.store(run));
-  const gaps = gapsOf(read);
-  if (gaps.length > 0) return uncovered(run, 'explained', gaps);
-  const named = new Set<string>([subject]); // the subject, and the ids generated while its inputs were handled
+  if (finding !== undefined) return refuseLedgerMismatch(run, 'explained', [finding.detail]);
+  const read = readRunLogs(places.store(run));
+  const gaps = journalGaps(read);
+  if (gaps.length > 0) return refuseIncompleteJournal(run, 'explained', gaps);
+  const relatedIds = new Set<string>([subject]); // the subject, and the ids generated while its inputs were handled
   const observed: ExplanationLine[] = [];
-  const brought = new Map<string, ExplanationLine>(); // activity results by commit and key, to merge with their ledger entries
-  for (const input of inputsOf(read.lives)) {
+  const activityResults = new Map<string, ExplanationLine>(); // activity results by commit and key, to merge with their ledger entries
+  for (const input of journalInputs(read.lives)) {
     if (!concerns(input, subject)) continue;
-    for (const id of input.ids) named.add(id);
+    for (const id of input.ids) relatedIds.add(id);
     const { at, incarnation, commit } = input;
-    const line = { entry: null, at, incarnation, commit, ...lineOfInput(input) };
-    if (input.input.kind === 'activity') brought.set(stepOf(incarnation, commit, input.input.key), line);
+    const line = { entry: null, at, incarnation, commit, ...inputLine(input) };
+    if (input.input.kind === 'activity') activityResults.set(outcomeId(incarnation, commit, input.input.key), line);
     else observed.push(line);
   }
   const written = read.entries
-    .flatMap((entry) => lineOfEntry(entry, subject, named))
+    .flatMap((entry) => entryLines(entry, subject, relatedIds))
     .map((line) => {
       if (line.kind !== 'activity.outcome') return line;
-      const step = stepOf(line.incarnation, line.commit, line.key);
-      const what = brought.get(step)?.what ?? line.what;
-      brought.delete(step);
+      const step = outcomeId(line.incarnation, line.commit, line.key);
+      const what = activityResults.get(step)?.what ?? line.what;
+      activityResults.delete(step);
       return { ...line, what: `${line.key} ended: ${what}` };
     });
-  const lines = [...observed, ...brought.values(), ...written]
+  const lines = [...observed, ...activityResults.values(), ...written]
     .map(({ entry, at, incarnation, commit, kind, who, what }) => ({ entry, at, incarnation, commit, kind, who, what }))
     .toSorted(byTime);
-  const fork = origin(read.entries, subject);
+  const fork = forkOriginLine(read.entries, subject);
   if (fork !== null) lines.unshift(fork);
-  const tasks = tasksOf(places.store(run));
+  const tasks = readTasks(places.store(run));
   const task = tasks.find(({ spec }) => spec.id === subject);
   const last = lines.at(-1);
   if (last === undefined || (last === fork && task === undefined)) {
@@ -71,18 +71,18 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   }
   const left = Math.max(0, lines.length - LINES_MAX);
   const shown = lines.slice(0, LINES_MAX);
-  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect')) shown.push({ ...last, ...outcomeOf(task) });
+  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect')) shown.push({ ...last, ...outcomeLine(task) });
   return { ok: true, value: { subject, lines: shown, left } };
 }
 
 /** The closing line for a task without a landing entry. In a fork, the task may have landed before the fork point. */
-function outcomeOf({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
-  const became = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
-  return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: became };
+function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
+  const stateText = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
+  return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };
 }
 
-function* inputsOf(lives: readonly JournaledLife[]): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
-  for (const { commits, incarnation } of lives)
+function* journalInputs(incarnations: readonly JournaledIncarnation[]): Generator<JournalInput & Pick<ExplanationLine, 'incarnation' | 'commit'>> {
+  for (const { commits, incarnation } of incarnations)
     for (const { inputs, sequence } of commits) for (const input of inputs) yield { ...input, incarnation, commit: sequence };
 }
 
@@ -102,9 +102,9 @@ function concerns({ input }: JournalInput, subject: string): boolean {
     case 'message':
       return input.envelope.id === subject || namesTask(input.envelope.data, subject);
     case 'activity':
-      return isPart(input.key, subject);
+      return isKeyForTask(input.key, subject);
     case 'timer':
-      return isPart(input.key, subject);
+      return isKeyForTask(input.key, subject);
     case 'local':
     case 'records':
     case 'load':
@@ -115,7 +115,7 @@ function concerns({ input }: JournalInput, subject: string): boolean {
 /**
  * Whether an activity or timer key belongs to the task. Keys look like `agent/<task>/<fence>`, where `fence` numbers the attempt.
  */
-function isPart(key: string, subject: string): boolean {
+function isKeyForTask(key: string, subject: string): boolean {
   return key.split('/')[1] === subject;
 }
 
@@ -130,40 +130,40 @@ function namesTask(data: unknown, subject: string): boolean {
 
 type EntryLine = ExplanationLine & { readonly key: string };
 
-function lineOfEntry(entry: LedgerEntry, subject: string, named: ReadonlySet<string>): readonly EntryLine[] {
+function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet<string>): readonly EntryLine[] {
   const header = decodeLedgerHeader(entry.header);
   if (header === null) return [];
-  const body = bodyOf(entry);
+  const body = parseEntryBody(entry);
   const { task, key, tasks } = body;
   const own =
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
-    (typeof key === 'string' && isPart(key, subject)) ||
+    (typeof key === 'string' && isKeyForTask(key, subject)) ||
     // Excludes other tasks that landed in the same batch.
-    (named.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
+    (relatedIds.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;
   if (!own) return [];
   const { index, time: at, incarnation, commit } = header;
-  const [who, what] = [whoOf(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
+  const [who, what] = [entryAuthor(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
   return [{ entry: index, at, incarnation, commit, kind: header.kind, key: String(key), who, what }];
 }
 
-function whoOf({ kind, host }: LedgerHeader, body: Readonly<Record<string, unknown>>): string {
+function entryAuthor({ kind, host }: LedgerHeader, body: Readonly<Record<string, unknown>>): string {
   const { agent, room, name } = body;
   if (kind === 'activity.intent' || kind === 'activity.outcome') return `${String(room)} (${String(name)})`;
   return typeof agent === 'string' ? `${work.WORK_ROOM} (agent ${agent})` : `${work.WORK_ROOM} on ${host}`;
 }
 
 /** A line that points to the run from which this one was forked, or null if it is not a fork. */
-function origin([first]: readonly LedgerEntry[], subject: string): ExplanationLine | null {
+function forkOriginLine([first]: readonly LedgerEntry[], subject: string): ExplanationLine | null {
   const header = first === undefined ? null : decodeLedgerHeader(first.header);
-  const { run, forked, entry } = first === undefined ? {} : bodyOf(first);
+  const { run, forked, entry } = first === undefined ? {} : parseEntryBody(first);
   if (header === null || typeof forked !== 'string') return null;
   const { kind, time: at, incarnation, commit } = header;
   const what = `forked from run ${forked} at entry ${String(entry)}: skein explain ${subject} --run ${forked} shows the earlier steps`;
   return { entry: 0, at, incarnation, commit, kind, who: `run ${String(run)}`, what };
 }
 
-function tasksOf(store: string): readonly work.TaskRecord[] {
-  return viewOf(readStore(store).records)?.tasks ?? [];
+function readTasks(store: string): readonly work.TaskRecord[] {
+  return viewFromRecords(readStore(store).records)?.tasks ?? [];
 }

@@ -100,16 +100,16 @@ function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
 
 function formatCompletion(
   { tries, edition, steps, results, usage, said_count: count }: Body,
-  said: readonly unknown[],
+  emitted: readonly unknown[],
 ): readonly string[] {
-  const more = typeof count === 'number' ? ` and ${count - said.length} more` : '';
+  const more = typeof count === 'number' ? ` and ${count - emitted.length} more` : '';
   return [
     ...(typeof tries === 'number' && tries > 1 ? [`attempt ${tries}`] : []),
     ...(typeof edition === 'string' ? [`version ${edition}`] : []),
     ...(Array.isArray(steps) && steps.length > 0 ? [`steps ${steps.join(', ')}`] : []),
     ...formatResults(results),
     ...formatUsage(usage),
-    ...(said.length > 0 ? [`emitted ${said.join(', ')}${more}`] : []),
+    ...(emitted.length > 0 ? [`emitted ${emitted.join(', ')}${more}`] : []),
   ];
 }
 

@@ -4,20 +4,20 @@
  */
 import { cp, stat } from 'node:fs/promises';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
-import type { JournaledLife, LedgerEntry, StoredWrite } from '../../core/ports/index.ts';
+import type { JournaledIncarnation, LedgerEntry, StoredWrite } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/index.ts';
 import { work } from '../../core/contracts/index.ts';
 import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
 import { commitOnce } from '../../platform/new-store.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewOf } from '../../features/run/projection.ts';
-import { haveRecords, inheritedOf, unfounded } from '../../features/run/evidence/receipts.ts';
-import { rebuiltRun } from '../../features/run/evidence/rebuilt-run.ts';
-import { gapsOf, isOfEarlierVersion, logsIn, uncovered, unsound } from '../../features/run/evidence/records.ts';
-import { replayed } from '../../features/run/evidence/replay.ts';
+import { viewFromRecords } from '../../features/run/projection.ts';
+import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/run/evidence/receipts.ts';
+import { rebuildRunRecords } from '../../features/run/evidence/rebuilt-run.ts';
+import { journalGaps, isOfEarlierVersion, readRunLogs, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/evidence/records.ts';
+import { replayRunSession } from '../../features/run/evidence/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { hostOf } from '../../features/run/work-host.ts';
+import { runHostIdentity } from '../../features/run/work-host.ts';
 
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 
@@ -28,8 +28,8 @@ const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version re
 export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
   const { witness } = places;
   const [finding] = verifyLedger(places.store(run), { witness, name: `run/${run}` }).findings;
-  if (finding !== undefined) return unsound(run, 'forked', [finding.detail]);
-  const logs = logsIn(places.store(run));
+  if (finding !== undefined) return refuseLedgerMismatch(run, 'forked', [finding.detail]);
+  const logs = readRunLogs(places.store(run));
   const { entries, lives } = logs;
   const headers = entries.map(({ header }) => decodeLedgerHeader(header)!);
   const header = headers[entry];
@@ -41,35 +41,35 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
       `skein explain TASK --run ${run}`,
     );
   const { incarnation, commit } = header;
-  const life = lives.find((one) => one.incarnation === incarnation);
-  const gaps = gapsOf(logs, incarnation);
-  if (life === undefined || life.records === null || gaps.length > 0) return uncovered(run, 'forked', gaps);
-  const state = recordsAfter(life, commit);
+  const incarnationLog = lives.find((one) => one.incarnation === incarnation);
+  const gaps = journalGaps(logs, incarnation);
+  if (incarnationLog === undefined || incarnationLog.records === null || gaps.length > 0) return refuseIncompleteJournal(run, 'forked', gaps);
+  const state = recordsAfter(incarnationLog, commit);
   // Check the session's initial records against the end of the previous session, for which the ledger has a hash of all records.
   const opening = headers.findIndex((one) => one.incarnation === incarnation);
   const end = headers.findLastIndex((one) => one.incarnation === incarnation && one.commit === commit) + 1;
   const details = [
-    ...unfounded(viewOf(life.records), entries.slice(0, opening)),
-    ...unfounded(viewOf(state), entries.slice(0, end)),
+    ...ledgerDiscrepancies(viewFromRecords(incarnationLog.records), entries.slice(0, opening)),
+    ...ledgerDiscrepancies(viewFromRecords(state), entries.slice(0, end)),
   ];
-  if (details.length > 0) return unsound(run, 'forked', [...new Set(details)]);
-  if (haveRecords(entries.slice(0, end))) return { ok: true, value: state };
+  if (details.length > 0) return refuseLedgerMismatch(run, 'forked', [...new Set(details)]);
+  if (hasRecordsHash(entries.slice(0, end))) return { ok: true, value: state };
   const before = [
-    ...lives.slice(0, lives.indexOf(life)),
-    { ...life, commits: life.commits.filter(({ sequence }) => sequence <= commit) },
+    ...lives.slice(0, lives.indexOf(incarnationLog)),
+    { ...incarnationLog, commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit) },
   ];
-  const wrong = unfollowed(repository, run, before, entries);
-  if (wrong === EARLIER_VERSION) {
-    const view = viewOf(state);
-    const rebuilt = view === null ? [] : rebuiltRun(view, { entries: entries.slice(0, end), lives });
+  const mismatch = findReplayMismatch(repository, run, before, entries);
+  if (mismatch === EARLIER_VERSION) {
+    const view = viewFromRecords(state);
+    const rebuilt = view === null ? [] : rebuildRunRecords(view, { entries: entries.slice(0, end), lives });
     if (rebuilt !== null) return { ok: true, value: rebuilt };
     const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
     return refuse('refused', what, [], `skein explain TASK --run ${run}`);
   }
-  return wrong === null ? { ok: true, value: state } : unsound(run, 'forked', [wrong], 'replay');
+  return mismatch === null ? { ok: true, value: state } : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
 }
 
-function recordsAfter({ records, commits }: JournaledLife, last = Number.MAX_SAFE_INTEGER): readonly StoredWrite[] {
+function recordsAfter({ records, commits }: JournaledIncarnation, last = Number.MAX_SAFE_INTEGER): readonly StoredWrite[] {
   const state = new Map((records ?? []).map((record) => [`${record.room}\u0000${record.table}\u0000${record.key}`, record]));
   for (const { sequence, writes } of commits) {
     if (sequence > last) break;
@@ -87,34 +87,34 @@ function recordsAfter({ records, commits }: JournaledLife, last = Number.MAX_SAF
  * follow from its inputs, and the ledger has the outcomes of its activities. `lives` are the sessions up to the records in
  * question. Returns a description of the mismatch, or null.
  */
-function unfollowed(
+function findReplayMismatch(
   repository: string,
   run: string,
-  lives: readonly JournaledLife[],
+  lives: readonly JournaledIncarnation[],
   entries: readonly LedgerEntry[],
 ): string | typeof EARLIER_VERSION | null {
-  const life = lives.at(-1)!;
-  const out = life.commits.find(
+  const incarnationLog = lives.at(-1)!;
+  const commitWithoutInput = incarnationLog.commits.find(
     ({ inputs, writes }) => inputs.length === 0 && writes.some(({ room }) => room === work.WORK_ROOM),
   );
-  if (out !== undefined) return `commit ${out.sequence} changes the run but has no recorded input`;
-  const again = replayed(repository, run, life, entries);
-  if (again.kind === 'refused') return `the journal no longer covers this entry: ${again.gaps.join('; ')}`;
-  if (again.kind === 'diverged') {
-    if (isOfEarlierVersion(entries, life.incarnation)) return EARLIER_VERSION;
-    const { entry, what } = again.divergence;
+  if (commitWithoutInput !== undefined) return `commit ${commitWithoutInput.sequence} changes the run but has no recorded input`;
+  const replayResult = replayRunSession(repository, run, incarnationLog, entries);
+  if (replayResult.kind === 'refused') return `the journal no longer covers this entry: ${replayResult.gaps.join('; ')}`;
+  if (replayResult.kind === 'diverged') {
+    if (isOfEarlierVersion(entries, incarnationLog.incarnation)) return EARLIER_VERSION;
+    const { entry, what } = replayResult.divergence;
     return `at entry ${entry}, ${what} does not follow from the recorded inputs: it was changed, or written by another version of Skein`;
   }
-  const opening = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === life.incarnation);
+  const opening = entries.findIndex(({ header }) => decodeLedgerHeader(header)!.incarnation === incarnationLog.incarnation);
   const earlier = lives.slice(0, -1);
-  if (earlier.length === 0 || haveRecords(entries.slice(0, opening))) return null;
-  const [left, found] = [recordsAfter(earlier.at(-1)!), life.records!].map((records) => textOf(records));
-  if (left !== found) return `session ${life.incarnation} did not start with the records that the previous session left`;
-  return unfollowed(repository, run, earlier, entries);
+  if (earlier.length === 0 || hasRecordsHash(entries.slice(0, opening))) return null;
+  const [left, found] = [recordsAfter(earlier.at(-1)!), incarnationLog.records!].map((records) => serializeRunRecords(records));
+  if (left !== found) return `session ${incarnationLog.incarnation} did not start with the records that the previous session left`;
+  return findReplayMismatch(repository, run, earlier, entries);
 }
 
 /** Serializes the records of the run's actor for comparison. */
-function textOf(records: readonly StoredWrite[]): string {
+function serializeRunRecords(records: readonly StoredWrite[]): string {
   const own = records.filter(({ room }) => room === work.WORK_ROOM).map(({ table, key, value }) => `${table}/${key} ${value}`);
   return own.toSorted().join('\n');
 }
@@ -129,7 +129,7 @@ export async function writeFork(
   const before = await stat(places.blobs(from)).catch(() => null);
   if (before !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
   await copyChangeRefs(repository, from, run);
-  const renamed = renaming(places, repository, from, run);
+  const renamed = runRenamer(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renamed(JSON.parse(record.value) as Json);
     // Activities that were in flight at the fork point are marked cancelled, and the run's actor decides what to do about them.
@@ -137,13 +137,13 @@ export async function writeFork(
     const key = record.room === work.WORK_ROOM && record.table === 'run' && record.key === from ? run : record.key;
     return { ...record, key, value: canonicalJson(cancelled) };
   });
-  const { realm, host } = hostOf(repository, run);
+  const { realm, host } = runHostIdentity(repository, run);
   const options = { path: places.store(run), realm, host, journal: 'contracts' } as const;
   await commitOnce(options, writes, {
     run,
     forked: from,
     entry,
-    ...(inheritedOf(viewOf(writes)!) as unknown as { [name: string]: Json }),
+    ...(summarizeForFork(viewFromRecords(writes)!) as unknown as { [name: string]: Json }),
   });
 }
 
@@ -159,9 +159,9 @@ async function copyChangeRefs(repository: string, from: string, run: string): Pr
 /**
  * Returns a function that renames the run everywhere in a record: in `run` fields, the branch, refs, paths and host addresses.
  */
-function renaming(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
-  const [old, now] = [hostOf(repository, from), hostOf(repository, run)];
-  const starts: readonly (readonly [string, string])[] = [
+function runRenamer(places: Places, repository: string, from: string, run: string): (value: Json) => Json {
+  const [old, now] = [runHostIdentity(repository, from), runHostIdentity(repository, run)];
+  const prefixes: readonly (readonly [string, string])[] = [
     [`refs/heads/skein/${from}`, `refs/heads/skein/${run}`],
     [`refs/skein/${from}/`, `refs/skein/${run}/`],
     [places.workspaces(from), places.workspaces(run)],
@@ -171,7 +171,7 @@ function renaming(places: Places, repository: string, from: string, run: string)
   ];
   const rename = (value: Json): Json => {
     if (typeof value === 'string') {
-      const start = starts.find(([before]) => value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`));
+      const start = prefixes.find(([before]) => value === before || value.startsWith(before.endsWith('/') ? before : `${before}/`));
       return start === undefined ? value : start[1] + value.slice(start[0].length);
     }
     if (Array.isArray(value)) return (value as readonly Json[]).map(rename);

@@ -1,6 +1,6 @@
 /** Verifying, explaining and forking what the ledgers record. */
 export type { FleetLedgers, EntryProofReport, ForkReport } from './types.ts';
-export { judged, storesOf, GONE, verifyFleet, hostStore } from './verify-all.ts';
+export { verifyNamedLedger, findLedgerStores, MISSING_LEDGER_TEXT, verifyAllLedgers, hostStore } from './verify-all.ts';
 export { explainRun } from './explain.ts';
 export { explainMessage } from './explain-message.ts';
 export { type PrunedHost, pruneHosts } from './prune.ts';
@@ -8,8 +8,8 @@ export { stateAt, writeFork } from './fork.ts';
 export { type ClusterLedgers, proveInCluster, verifyCluster } from './verify-cluster.ts';
 export { explainInCluster, pruneCluster } from './cluster.ts';
 export { clusterLedgers, type LedgerSource, localLedgers } from './sources.ts';
-export { bodyOf, type ReadEntry, readEntry, searchLedgers } from './search.ts';
-export { decisionIn, type LedgerDecision } from './policy-decisions.ts';
+export { parseEntryBody, type ReadEntry, readEntry, searchLedgers } from './search.ts';
+export { parsePolicyDecision, type LedgerDecision } from './policy-decisions.ts';
 export { formatEntry } from './entry-text.ts';
 export type { Citation, Counted, EventKind, HaltAccount, Period, Postmortem } from './postmortem/types.ts';
 export { localPostmortem } from './postmortem/local.ts';

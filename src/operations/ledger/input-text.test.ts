@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { resultWords } from './input-text.ts';
+import { formatActivityResult } from './input-text.ts';
 
 describe('what an activity of a run came to', () => {
   it.each([
@@ -11,6 +11,6 @@ describe('what an activity of a run came to', () => {
     [{ violations: [{ rule: 'test-failed', detail: 'npm test: lex' }], failure: 'advice' }, 'test-failed: npm test: lex'],
     [null, ''],
   ])('is said in words: %j', (value, words) => {
-    expect(resultWords(value)).toBe(words);
+    expect(formatActivityResult(value)).toBe(words);
   });
 });

@@ -7,20 +7,20 @@ import { formatFlowOutcome } from './flow-text.ts';
 const FILES_MAX = 5; // files listed per change; the report has all of them
 const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };
 
-export function lineOfInput({ input, room }: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
+export function inputLine({ input, room }: JournalInput): Pick<ExplanationLine, 'kind' | 'who' | 'what'> {
   if (input.kind === 'message') {
     const { type, id, source } = input.envelope;
     return { kind: 'observed', who: source, what: `${type} (message ${id}) reached ${room}` };
   }
   if (input.kind === 'activity') {
     const { outcome } = input;
-    const ofFlow = room === 'flow' ? formatFlowOutcome(outcome) : null;
-    if (ofFlow !== null) return { kind: 'observed', who: input.key, what: ofFlow };
+    const flowText = room === 'flow' ? formatFlowOutcome(outcome) : null;
+    if (flowText !== null) return { kind: 'observed', who: input.key, what: flowText };
     const detail =
       outcome.status === 'done'
         ? outcome.value === null && input.key.startsWith('take/')
           ? 'its workspace no longer existed'
-          : resultWords(outcome.value)
+          : formatActivityResult(outcome.value)
         : outcome.status === 'refused'
           ? outcome.refusal.detail
           : outcome.detail;
@@ -30,7 +30,7 @@ export function lineOfInput({ input, room }: JournalInput): Pick<ExplanationLine
 }
 
 /** Summarizes the result of a run's activity: its exit code, changed files, check results, violations and conflicts. */
-export function resultWords(value: unknown): string {
+export function formatActivityResult(value: unknown): string {
   if (typeof value !== 'object' || value === null) return '';
   const { exitCode, machine, files, verdicts, violations, failure, commit, conflicts, found } = value as {
     readonly exitCode?: number | null;
@@ -43,7 +43,7 @@ export function resultWords(value: unknown): string {
     readonly conflicts?: readonly string[];
     readonly found?: string | null;
   };
-  const said = [
+  const parts = [
     typeof exitCode === 'number' ? `exit ${exitCode}` : '',
     machine === undefined ? '' : `on ${machine}`,
     ...(files ?? []).slice(0, FILES_MAX).map(({ path, added, removed }) => `${path} +${added} -${removed}`),
@@ -62,5 +62,5 @@ export function resultWords(value: unknown): string {
         : `conflict in ${conflicts.join(', ')}`,
     found === undefined ? '' : 'the branch had moved',
   ];
-  return said.filter((words) => words !== '').join(', ');
+  return parts.filter((part) => part !== '').join(', ');
 }

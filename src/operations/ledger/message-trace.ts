@@ -8,11 +8,11 @@ import { handlerRequests, type History, type MentionsPage, type PlacedInput } fr
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
-import { keyOfName } from '../../features/flow/client.ts';
-import { bodyOf, hashOfOutcome, stepOf } from '../../features/run/evidence/records.ts';
+import { idempotencyKeyForName } from '../../features/flow/client.ts';
+import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/evidence/records.ts';
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
-import { lineOfInput } from './input-text.ts';
+import { inputLine } from './input-text.ts';
 
 /** Bounds the work for a conversation between hosts that never ends. */
 const ROUNDS_MAX = 256;
@@ -38,7 +38,7 @@ export interface TracedEntry {
 
 export class Trace {
   readonly #hosts: ReadonlyMap<string, History>;
-  readonly #asked = new Set<string>();
+  readonly #queriedKeys = new Set<string>();
   readonly #seen = new Set<string>();
   readonly messages: TracedMessage[] = [];
   readonly entries: TracedEntry[] = [];
@@ -60,7 +60,7 @@ export class Trace {
    * with `StoreError`.
    */
   async follow(subject: string): Promise<void> {
-    const ownKeys = [subject, keyOfName(subject)!].map(boundedKey);
+    const ownKeys = [subject, idempotencyKeyForName(subject)!].map(boundedKey);
     await this.#lookUp([subject, ...ownKeys]);
     const roots = new Set([subject]);
     for (const { id, idempotencyKey } of this.messages)
@@ -72,7 +72,7 @@ export class Trace {
     for (const root of roots) this.effects.add(root);
     for (let round = 0; round < ROUNDS_MAX && this.isComplete; round++) {
       this.#connect();
-      const keys = [...this.effects, ...this.causes].filter((key) => !this.#asked.has(key));
+      const keys = [...this.effects, ...this.causes].filter((key) => !this.#queriedKeys.has(key));
       if (keys.length === 0) return;
       // oxlint-disable-next-line no-await-in-loop -- each round follows what the last one found
       await this.#lookUp(keys);
@@ -93,17 +93,17 @@ export class Trace {
     for (const { cause, message } of this.entries) if (message !== null) link(cause, message);
     // Iterating a set also visits what is added meanwhile.
     for (const id of this.effects) for (const next of links.get(id) ?? []) this.effects.add(next);
-    const causeOf = new Map(this.messages.map(({ id, cause }) => [id, cause]));
+    const causeById = new Map(this.messages.map(({ id, cause }) => [id, cause]));
     const chain = new Set(this.effects);
     for (const id of chain) {
-      const cause = causeOf.get(id);
+      const cause = causeById.get(id);
       if (cause != null && !chain.has(cause)) for (const set of [chain, this.causes]) set.add(cause);
     }
   }
 
   async #lookUp(wanted: readonly string[]): Promise<void> {
-    const keys = [...new Set(wanted)].filter((key) => !this.#asked.has(key));
-    for (const key of keys) this.#asked.add(key);
+    const keys = [...new Set(wanted)].filter((key) => !this.#queriedKeys.has(key));
+    for (const key of keys) this.#queriedKeys.add(key);
     if (keys.length === 0) return;
     for (const [host, history] of this.#hosts) {
       let cursor: string | null = null;
@@ -126,21 +126,21 @@ export class Trace {
   #addInput(host: string, placed: PlacedInput): void {
     const { input, at, incarnation, commit, room } = placed;
     if (input.kind === 'activity') {
-      const step = `${host} ${stepOf(incarnation, commit, input.key)}`;
-      if (this.#isNew(step)) this.outcomes.set(step, { text: lineOfInput(placed).what, hash: hashOfOutcome(input.outcome) });
+      const step = `${host} ${outcomeId(incarnation, commit, input.key)}`;
+      if (this.#isNew(step)) this.outcomes.set(step, { text: inputLine(placed).what, hash: hashOfOutcome(input.outcome) });
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
     const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? placed.place : input.envelope.id}`;
     const requests = handlerRequests(input);
     for (const [i, request] of requests.entries()) {
       const [agent = '', message = ''] = String(request['key']).split('/');
-      const what = this.#asked.has(message) ? formatHandlerRequest(request) : null;
+      const what = this.#queriedKeys.has(message) ? formatHandlerRequest(request) : null;
       if (what !== null && this.#isNew(`${name} ${i}`))
         this.steps.push({ message, line: { entry: null, at, incarnation, commit, kind: 'step', who: `agent ${agent}`, what } });
     }
     if (input.kind === 'local' || requests.length > 0 || !this.#isNew(name)) return;
     const { id, causation: cause, correlation, idempotencyKey } = input.envelope;
-    const { kind, who, what } = lineOfInput(placed);
+    const { kind, who, what } = inputLine(placed);
     const line = { entry: null, at, incarnation, commit, kind, who, what: `${what} on ${host}` };
     this.messages.push({ id, cause, correlation, idempotencyKey, line });
   }
@@ -149,7 +149,7 @@ export class Trace {
     const header = decodeLedgerHeader(entry.header);
     if (header === null || !this.#isNew(`${host} ${entry.index}`)) return;
     const { time: at, incarnation, commit, kind, causation: cause } = header;
-    const body = bodyOf(entry);
+    const body = parseEntryBody(entry);
     const key = String(body['key']);
     const named = kind === 'decision' ? body['message'] : body['room'] === 'flow' ? key.slice(key.indexOf('/') + 1) : null;
     this.entries.push({
@@ -157,7 +157,7 @@ export class Trace {
       cause,
       message: typeof named === 'string' && /^[0-9a-f]{32}$/.test(named) ? named : null,
       outcome:
-        kind === 'activity.outcome' ? { step: `${host} ${stepOf(incarnation, commit, key)}`, key, hash: body['outcome'] } : null,
+        kind === 'activity.outcome' ? { step: `${host} ${outcomeId(incarnation, commit, key)}`, key, hash: body['outcome'] } : null,
       line: {
         entry: entry.index,
         at,

@@ -1,5 +1,5 @@
 /** Finds policy decisions among ledger entries. Unlike `skein policy explain`, they include those of a fleet's own policy. */
-import { bodyOf, type ReadEntry } from './search.ts';
+import { parseEntryBody, type ReadEntry } from './search.ts';
 
 export interface LedgerDecision {
   readonly verdict: 'allowed' | 'denied' | 'held';
@@ -18,8 +18,8 @@ const DENIAL =
 const HANDLER = 'flow.';
 
 /** The policy decision that an entry records, or null. In a flow's entries, `took` is the type of the handled message. */
-export function decisionIn(entry: ReadEntry): LedgerDecision | null {
-  const body = entry.kind === 'decision' || entry.kind === 'activity.outcome' ? bodyOf(entry) : null;
+export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
+  const body = entry.kind === 'decision' || entry.kind === 'activity.outcome' ? parseEntryBody(entry) : null;
   if (body === null) return null;
   const text = (field: string): string | null => (typeof body[field] === 'string' ? body[field] : null);
   const [reason, took] = [text('reason'), text('took')];

@@ -8,14 +8,14 @@ import type { Outcome } from '../../platform/types.ts';
 import { POLICY_LEDGER } from '../../platform/policy/ledger.ts';
 import type { PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { storeError } from '../../runtime/embedded/store/database.ts';
 import { fromHistory, onPruneThread, SqliteHistory } from '../../runtime/embedded/store/history.ts';
 import type { SweptBlobs } from '../../runtime/embedded/store/prune-blobs.ts';
 import { canShrink, pruneClosed, rebuildStore } from '../../runtime/embedded/store/prune-closed.ts';
-import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
-import { awaitPruning, ledgerLengthOf, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/retention.ts';
-import { hostStore, storesOf } from './verify-all.ts';
+import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
+import { awaitPruning, readLedgerLength, LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/retention.ts';
+import { hostStore, findLedgerStores } from './verify-all.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 
 export interface PruneOptions {
@@ -53,12 +53,12 @@ export const NOTHING_PRUNED: Omit<PrunedHost, 'name' | 'live'> = {
 /** One host that fails does not keep the others from being pruned. */
 export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonly PrunedHost[]>> {
   const { home, host } = options;
-  const places = placesOf(home, process.env, home);
+  const places = repositoryPlaces(home, process.env, home);
   let stores: (readonly [name: string, path: string])[];
   try {
     // Skip the policy ledger, which defines the active policy, and runs and meshes, which are verified against all of their
     // entries.
-    stores = [...storesOf(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
+    stores = [...findLedgerStores(places, []).stores].filter(([name]) => name !== POLICY_LEDGER && !/^(?:run|mesh)\//.test(name));
     if (host !== null) {
       const paths = [storedName(host), `host/flow/${host}`].map((name) => hostStore(places, name));
       const named = stores.filter(([name, path]) => name === host || paths.includes(path));
@@ -94,9 +94,9 @@ function unknownHost(host: string, stores: readonly (readonly [string, string])[
 async function pruneHost(name: string, path: string, witness: string, { before, dryRun }: PruneOptions): Promise<PrunedHost> {
   let report: PrunedHost = { name, live: false, ...NOTHING_PRUNED };
   try {
-    const live = lookAtStore(path)?.opened?.alive === true;
+    const live = readStoreStatus(path)?.opened?.alive === true;
     report = { ...report, live };
-    const [size, entry] = [sizeOf(path), ledgerLengthOf(path)];
+    const [size, entry] = [storeBytes(path), readLedgerLength(path)];
     const { record, bytes, ...counts } = await fromHistory<PrunePlan>((done) => new SqliteHistory(path).planPrune(before, done));
     const isNeeded = counts.entries + counts.commits > 0;
     if (isNeeded && !dryRun && live) {
@@ -110,10 +110,10 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
     } else if (isNeeded && !dryRun) await pruneClosed(path, { path: witness, name }, record);
     report = { ...report, ...counts };
     const note = dryRun || canShrink(path) ? null : shrinkOldFile(path, live);
-    const isLive = live || lookAtStore(path)?.opened?.alive === true;
+    const isLive = live || readStoreStatus(path)?.opened?.alive === true;
     const blobsBefore = isLive ? Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN) : before;
     const swept = await onPruneThread<SweptBlobs>({ kind: 'blobs', path, before: blobsBefore, assume: dryRun ? record : null });
-    return { ...report, note, blobs: swept.blobs, freedBytes: Math.max(0, dryRun ? bytes : size - sizeOf(path)) + swept.bytes };
+    return { ...report, note, blobs: swept.blobs, freedBytes: Math.max(0, dryRun ? bytes : size - storeBytes(path)) + swept.bytes };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return { ...report, error: error.message };
@@ -132,6 +132,6 @@ function shrinkOldFile(path: string, live: boolean): string | null {
   }
 }
 
-function sizeOf(store: string): number {
+function storeBytes(store: string): number {
   return [store, `${store}-wal`].reduce((sum, file) => sum + (statSync(file, { throwIfNoEntry: false })?.size ?? 0), 0);
 }

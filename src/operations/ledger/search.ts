@@ -41,20 +41,20 @@ export async function searchLedgers<T>(
 ): Promise<SearchPage<T>> {
   const batch = Math.max(10, Math.ceil(BATCH / sources.length));
   const readers = sources.map((source) => {
-    const left = Math.min(source.length(), position === undefined ? Infinity : (position[source.name] ?? 0));
-    return { source, left, buffer: [] as ReadEntry[] };
+    const remaining = Math.min(source.length(), position === undefined ? Infinity : (position[source.name] ?? 0));
+    return { source, left: remaining, buffer: [] as ReadEntry[] };
   });
   const items: T[] = [];
   let [scanned, chars] = [0, 0];
   while (items.length < limit && scanned < SCANNED_MAX && chars < CHARS_MAX) {
-    const drained = readers.find(({ left, buffer }) => left > 0 && buffer.length === 0);
+    const drained = readers.find(({ left: remaining, buffer }) => remaining > 0 && buffer.length === 0);
     if (drained !== undefined) {
-      const { source, left } = drained;
-      const from = Math.max(0, left - batch);
+      const { source, left: remaining } = drained;
+      const from = Math.max(0, remaining - batch);
       // oxlint-disable-next-line no-await-in-loop -- a fleet in this process gets its turn between two batches
-      const entries = await nextTurn().then(() => source.read(from, left - from));
+      const entries = await nextTurn().then(() => source.read(from, remaining - from));
       drained.buffer = entries.flatMap((entry) => readEntry(source.name, entry) ?? []);
-      if (drained.buffer.length === 0) [drained.left, scanned] = [from, scanned + left - from]; // the whole batch was pruned
+      if (drained.buffer.length === 0) [drained.left, scanned] = [from, scanned + remaining - from]; // the whole batch was pruned
       continue;
     }
     const open = readers.filter(({ buffer }) => buffer.length > 0);
@@ -67,7 +67,7 @@ export async function searchLedgers<T>(
     const item = select(entry);
     if (item !== null) items.push(item);
   }
-  const rest = readers.flatMap(({ source, left }) => (left > 0 ? [[source.name, left] as const] : []));
+  const rest = readers.flatMap(({ source, left: remaining }) => (remaining > 0 ? [[source.name, remaining] as const] : []));
   return { items, scanned, next: rest.length === 0 ? null : Object.fromEntries(rest) };
 }
 
@@ -79,7 +79,7 @@ export function readEntry(ledger: string, { index, header, body }: LedgerEntry):
 }
 
 /** Parses an entry's body. Returns null unless it is a JSON object, which the bodies of an encrypted store are not. */
-export function bodyOf({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
+export function parseEntryBody({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
   try {
     const value: unknown = JSON.parse(text ?? 'null');
     return typeof value === 'object' && !Array.isArray(value) ? (value as Record<string, unknown> | null) : null;

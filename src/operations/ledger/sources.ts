@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
 import type { LedgerEntry } from '../../core/ports/index.ts';
-import { type Places, placesOf } from '../../runtime/embedded/places.ts';
+import { type Places, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../runtime/embedded/store/entries.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
 import { locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
@@ -12,7 +12,7 @@ import { proveEntry as proveStoredEntry } from '../../runtime/postgres/ledger-pr
 import { readLedger } from '../../runtime/postgres/records.ts';
 import type { Cluster } from './cluster.ts';
 import type { EntryProofReport } from './types.ts';
-import { GONE, storesOf } from './verify-all.ts';
+import { MISSING_LEDGER_TEXT, findLedgerStores } from './verify-all.ts';
 
 /** One ledger. The methods throw `StoreError` if it is missing or unreadable. */
 export interface LedgerSource {
@@ -27,7 +27,7 @@ export interface LedgerSource {
 
 export function localLedgers(home: string): LedgerSource[] {
   const { places, runs } = storedRuns(home);
-  const { stores, gone } = storesOf(places, runs);
+  const { stores, gone } = findLedgerStores(places, runs);
   return [
     ...Array.from(stores, ([name, path]): LedgerSource => ({
       name,
@@ -36,13 +36,13 @@ export function localLedgers(home: string): LedgerSource[] {
       read: async (from, count) => readEntryRange(path, from, count).entries,
       prove: async (index) => proveEntry(path, index),
     })),
-    ...gone.map((name) => unreadable(name, false, `the ledger of ${name} ${GONE}`)),
+    ...gone.map((name) => unreadableSource(name, false, `the ledger of ${name} ${MISSING_LEDGER_TEXT}`)),
   ];
 }
 
 /** The runs of a state directory that have a store. */
 export function storedRuns(home: string): { readonly places: Places; readonly runs: readonly string[] } {
-  const places = placesOf(dirname(home), process.env, home);
+  const places = repositoryPlaces(dirname(home), process.env, home);
   const directory = join(home, 'runs');
   return { places, runs: (existsSync(directory) ? readdirSync(directory) : []).filter((run) => existsSync(places.store(run))) };
 }
@@ -69,11 +69,11 @@ export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> 
       },
       prove: (index) => proveStoredEntry(head.database, head, index),
     })),
-    ...unreached.flatMap((region) => Array.from(unreachedLedgers([region]), (name) => unreadable(name, true, region.problem))),
+    ...unreached.flatMap((region) => Array.from(unreachedLedgers([region]), (name) => unreadableSource(name, true, region.problem))),
   ];
 }
 
-function unreadable(name: string, isInCluster: boolean, problem: string): LedgerSource {
+function unreadableSource(name: string, isInCluster: boolean, problem: string): LedgerSource {
   const fail = (): never => {
     throw new StoreError('failed', problem);
   };

@@ -14,7 +14,7 @@ import { sha256 } from '../../runtime/embedded/crypto/sha256.ts';
 import { keysBeside, verifySignature } from '../../runtime/embedded/store/host-key.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { readLedgerName } from '../../runtime/embedded/store/ledger-name.ts';
-import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { readWitness, WITNESS_NAME } from '../../runtime/embedded/store/witness.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
@@ -26,17 +26,17 @@ import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../platform/types.ts';
 
 /** The ending of a finding about a missing ledger. */
-export const GONE = 'was countersigned but is missing';
+export const MISSING_LEDGER_TEXT = 'was countersigned but is missing';
 
 /**
  * Verifies all ledgers. `runs` are the runs that have a store; other hosts are discovered. `against` is a combined checkpoint
  * that was saved earlier.
  */
-export function verifyFleet(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
+export function verifyAllLedgers(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
   const reading = readWitness(places.witness);
-  const findings = [...wrongFleet(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness')];
+  const findings = [...checkCombinedRoot(places, reading?.fleet ?? null, reading?.logs.map(({ note }) => note) ?? [], 'the witness')];
   const known = new Map(reading?.logs.map(({ name, origin }) => [name, origin]));
-  const kept = new Map<string, string>(); // saved checkpoints by ledger origin; a ledger without one is newer
+  const saved = new Map<string, string>(); // saved checkpoints by ledger origin; a ledger without one is newer
   if (against !== null) {
     const notes = splitNotes(against);
     const fleet = notes.find((note) => note.startsWith(`${WITNESS_NAME}\n`));
@@ -47,21 +47,21 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
         [],
         'skein verify --all --checkpoint > checkpoint.txt',
       );
-    for (const note of notes) if (note !== fleet) kept.set(parseNote(note)?.checkpoint.origin ?? '', note);
-    findings.push(...wrongFleet(places, fleet, [...kept.values()], 'the saved checkpoint'));
-    const there = new Set(reading?.logs.map(({ origin }) => origin));
-    for (const origin of kept.keys())
-      if (!there.has(origin))
+    for (const note of notes) if (note !== fleet) saved.set(parseNote(note)?.checkpoint.origin ?? '', note);
+    findings.push(...checkCombinedRoot(places, fleet, [...saved.values()], 'the saved checkpoint'));
+    const witnessedOrigins = new Set(reading?.logs.map(({ origin }) => origin));
+    for (const origin of saved.keys())
+      if (!witnessedOrigins.has(origin))
         findings.push(`the ledger ${origin} is in the saved checkpoint but is missing here: its run was dropped or deleted`);
   }
-  const { stores, gone } = storesOf(places, runs);
-  findings.push(...gone.map((name) => `the ledger of ${name} ${GONE}`));
+  const { stores, gone } = findLedgerStores(places, runs);
+  findings.push(...gone.map((name) => `the ledger of ${name} ${MISSING_LEDGER_TEXT}`));
   // Names are not signed, and a name resolves to only one file, so a duplicate name would hide a missing ledger.
   for (const { name, origin } of reading?.logs ?? [])
-    if (known.get(name) !== origin) findings.push(`the witness has two ledgers named ${name}: one of them ${GONE}`);
+    if (known.get(name) !== origin) findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
   const ledgers = [...stores].map(([name, store]) => {
-    const own = kept.get(known.get(name) ?? '');
-    return judged(places, name, store, own === undefined ? {} : { against: own });
+    const own = saved.get(known.get(name) ?? '');
+    return verifyNamedLedger(places, name, store, own === undefined ? {} : { against: own });
   });
   const { fleet = null, logs = [] } = reading ?? {};
   const checkpoint = fleet === null ? null : [fleet, ...logs.map(({ note }) => note)].join('\n');
@@ -71,13 +71,13 @@ export function verifyFleet(places: Places, runs: readonly string[], against: st
 }
 
 /** Verifies one ledger against the witness in `places`. A store error becomes a failed result. */
-export function judged(places: Places, name: string, store: string, kept: VerifyOptions = {}): FleetLedgers['ledgers'][number] {
+export function verifyNamedLedger(places: Places, name: string, store: string, saved: VerifyOptions = {}): FleetLedgers['ledgers'][number] {
   try {
     const verify = name.startsWith('run/') ? verifyRun : verifyLedger;
     const { sound, entries, witnessed, findings, journal }: LedgerReport = verify(store, {
       witness: places.witness,
       name,
-      ...kept,
+      ...saved,
     });
     return {
       name,
@@ -98,7 +98,7 @@ export function judged(places: Places, name: string, store: string, kept: Verify
  * hosts, under the name in their store or `host/<realm>/<id>`. `gone` lists the ledgers that the witness has seen but that are
  * missing.
  */
-export function storesOf(
+export function findLedgerStores(
   places: Places,
   runs: readonly string[],
 ): { readonly stores: ReadonlyMap<string, string>; readonly gone: readonly string[] } {
@@ -106,17 +106,17 @@ export function storesOf(
   const gone: string[] = [];
   for (const { name, origin } of readWitness(places.witness)?.logs ?? []) {
     if (stores.has(name)) continue;
-    const store = storeOf(places, origin);
+    const store = storePathForOrigin(places, origin);
     if (existsSync(store)) stores.set(name, store);
     else gone.push(name);
   }
   for (const started of existsSync(join(places.home, 'mesh')) ? readdirSync(join(places.home, 'mesh')) : [])
     if (existsSync(meshStore(places.home, started))) stores.set(`mesh/${started}`, meshStore(places.home, started));
   const known = new Set(stores.values());
-  for (const id of existsSync(hostsIn(places)) ? readdirSync(hostsIn(places)) : []) {
-    const store = storeOf(places, id);
+  for (const id of existsSync(hostsDirectory(places)) ? readdirSync(hostsDirectory(places)) : []) {
+    const store = storePathForOrigin(places, id);
     if (!known.has(store) && existsSync(store)) {
-      const name = namesOf(places, store, id).find((one) => !stores.has(one) && !gone.includes(one));
+      const name = candidateNames(places, store, id).find((one) => !stores.has(one) && !gone.includes(one));
       if (name !== undefined) stores.set(name, store);
     }
   }
@@ -126,10 +126,10 @@ export function storesOf(
 /**
  * The possible names of a host's ledger, best first. Empty if the host never finished opening its store, and so has no ledger.
  */
-function namesOf(places: Places, store: string, id: string): readonly string[] {
+function candidateNames(places: Places, store: string, id: string): readonly string[] {
   if (store === policyStore(places.home)) return [POLICY_LEDGER];
   try {
-    const owner = lookAtStore(store);
+    const owner = readStoreStatus(store);
     if (owner === null) return [];
     const own = readLedgerName(store);
     return [...(own === null || /^(?:run|mesh)\//.test(own) ? [] : [own]), `host/${owner.realm}/${owner.host}`];
@@ -142,28 +142,28 @@ function namesOf(places: Places, store: string, id: string): readonly string[] {
 /** The store of the ledger `host/<realm>/<name>`. The path follows from the name, so this also works without a witness. */
 export function hostStore(places: Places, name: string): string | null {
   const log = readWitness(places.witness)?.logs.find((one) => one.name === name);
-  if (log !== undefined) return storeOf(places, log.origin);
+  if (log !== undefined) return storePathForOrigin(places, log.origin);
   const [, realm, host] = /^host\/(.+)\/([^/]+)$/.exec(name) ?? [];
-  return host === undefined ? null : storeOf(places, hostAddress(realm!, host));
+  return host === undefined ? null : storePathForOrigin(places, hostAddress(realm!, host));
 }
 
-function hostsIn(places: Places): string {
+function hostsDirectory(places: Places): string {
   return join(places.home, 'hosts');
 }
 
-function storeOf(places: Places, origin: string): string {
-  return join(hostsIn(places), origin.slice(origin.lastIndexOf('/') + 1), 'store.db');
+function storePathForOrigin(places: Places, origin: string): string {
+  return join(hostsDirectory(places), origin.slice(origin.lastIndexOf('/') + 1), 'store.db');
 }
 
 /** Checks that the combined root `fleet` is signed by the witness and covers exactly these checkpoints. Returns the findings. */
-function wrongFleet(places: Places, fleet: string | null, notes: readonly string[], whose: string): readonly string[] {
+function checkCombinedRoot(places: Places, fleet: string | null, notes: readonly string[], source: string): readonly string[] {
   if (fleet === null) return [];
   const opened = openNote(fleet, keysBeside(places.witness), verifySignature, sha256);
-  if (!opened.ok) return [`the combined root in ${whose} is not signed by the witness: ${opened.detail}`];
+  if (!opened.ok) return [`the combined root in ${source} is not signed by the witness: ${opened.detail}`];
   const all = fleetRoot(
     notes.flatMap((note) => parseNote(note)?.checkpoint ?? []),
     sha256,
   );
   if (all.size === opened.checkpoint.size && equalBytes(all.root, opened.checkpoint.root)) return [];
-  return [`${whose} covers ${opened.checkpoint.size} ledgers with a different root: a ledger was changed, added or removed`];
+  return [`${source} covers ${opened.checkpoint.size} ledgers with a different root: a ledger was changed, added or removed`];
 }

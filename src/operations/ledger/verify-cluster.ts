@@ -2,20 +2,20 @@
  * Verifies the ledgers and blobs of a fleet in PostgreSQL, against saved checkpoints and those that its nodes have countersigned
  * as witnesses.
  */
-import { messageOf, SkeinError } from '../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { readKeys } from '../../runtime/embedded/store/host-key.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
 import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
-import { headOf, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
-import { originOf, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
+import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
+import { hostLedgerOrigin, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
 import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
 import { nodeWitnessPath } from '../../runtime/postgres/witness.ts';
-import { type Cluster, partitionsOf } from './cluster.ts';
+import { type Cluster, findPartitions } from './cluster.ts';
 import type { EntryProofReport, FleetLedgers } from './types.ts';
-import { GONE } from './verify-all.ts';
+import { MISSING_LEDGER_TEXT } from './verify-all.ts';
 
 const ASK_MS = 10_000;
 
@@ -53,8 +53,8 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
     return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
-  const witnesses = await witnessesOf(cluster, options.home);
-  const heads = await partitionsOf(cluster, options.partition);
+  const witnesses = await collectWitnesses(cluster, options.home);
+  const heads = await findPartitions(cluster, options.partition);
   if (!heads.ok) return heads;
   const cipher = await cluster.cipher().catch((error: unknown) => {
     if (error instanceof SkeinError && error.code === 'key-missing') return 'no-key' as const;
@@ -64,7 +64,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const ledgers: ClusterLedgers['ledgers'][number][] = [];
   const notes: string[] = [];
   for (const host of heads.value) {
-    const [name, origin] = [ledgerName(host), originOf(host)];
+    const [name, origin] = [ledgerName(host), hostLedgerOrigin(host)];
     const seen = witnesses.flatMap(({ name: who, reading }): KeptNote[] =>
       (reading?.logs ?? [])
         .filter((log) => log.origin === origin)
@@ -72,7 +72,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     );
     const own = saved.filter((note) => note.startsWith(`${origin}\n`)).map((note) => ({ note, what: 'the saved checkpoint' }));
     const { sound, entries, signed, pruned, checkpoint, findings, journal } = await inSnapshot(host.database, async (snapshot) =>
-      verifyLedger(snapshot, (await headOf(snapshot, host)) ?? host, { kept: [...seen, ...own], keys, cipher }),
+      verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, { kept: [...seen, ...own], keys, cipher }),
     );
     const witnessed = Math.max(0, ...seen.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
     ledgers.push({
@@ -93,7 +93,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),
   );
   const findings = [
-    ...contradictions(heads.value, witnesses, saved, isWhole, unreached),
+    ...findContradictions(heads.value, witnesses, saved, isWhole, unreached),
     ...stored.flatMap((one) => one.findings),
   ];
   return {
@@ -117,7 +117,7 @@ export async function proveInCluster(
   partition: string | null,
   index: number,
 ): Promise<Outcome<EntryProofReport>> {
-  const heads = await partitionsOf(cluster, partition);
+  const heads = await findPartitions(cluster, partition);
   if (!heads.ok) return heads;
   const [head, ...more] = heads.value;
   if (head === undefined || more.length > 0)
@@ -137,20 +137,20 @@ export async function proveInCluster(
  * Finds evidence outside the database that contradicts it: a ledger with two histories, or one that was witnessed or saved but is
  * missing.
  */
-function contradictions(
+function findContradictions(
   heads: readonly LedgerHead[],
   witnesses: readonly Witness[],
   saved: readonly string[],
   isWhole: boolean,
   unreached: readonly UnreachedRegion[],
 ): ReadonlySet<string> {
-  const [origins, away] = [new Set(heads.map(originOf)), unreachedLedgers(unreached)];
+  const [origins, unreachedNames] = [new Set(heads.map(hostLedgerOrigin)), unreachedLedgers(unreached)];
   const found = new Set<string>();
   for (const { name: who, reading } of witnesses) {
     for (const { origin, detail } of reading?.splits ?? [])
       if (origins.has(origin)) found.add(`${who} saw a different history of ${origin}: ${detail}`);
     for (const { origin, name } of reading?.logs ?? [])
-      if (isWhole && !origins.has(origin) && !away.has(name)) found.add(`the ledger ${name} ${GONE}`);
+      if (isWhole && !origins.has(origin) && !unreachedNames.has(name)) found.add(`the ledger ${name} ${MISSING_LEDGER_TEXT}`);
   }
   const absent = saved.map((note) => parseNote(note)!.checkpoint.origin).filter((origin) => !origins.has(origin));
   if (unreached.length > 0) return found; // the missing ledgers may be in an unreachable region
@@ -159,7 +159,7 @@ function contradictions(
   return found;
 }
 
-async function witnessesOf(cluster: Cluster, home: string | undefined): Promise<readonly Witness[]> {
+async function collectWitnesses(cluster: Cluster, home: string | undefined): Promise<readonly Witness[]> {
   const local = home === undefined ? null : readWitness(nodeWitnessPath(home, cluster.fleet.name));
   const asked = (await cluster.nodes()).map(async ({ name: node, state }): Promise<Witness> => {
     const name = `node ${node}`;
@@ -169,7 +169,7 @@ async function witnessesOf(cluster: Cluster, home: string | undefined): Promise<
       if (!answer.ok) return { name, problem: answer.detail, reading: null };
       return { name, problem: null, reading: answer['reading'] as WitnessReading | null };
     } catch (error) {
-      return { name, problem: messageOf(error), reading: null };
+      return { name, problem: errorMessage(error), reading: null };
     }
   });
   return [

@@ -2,7 +2,7 @@
 import { memory } from '../../core/contracts/index.ts';
 import { type MemoryTarget, withMemory } from '../../features/memory/index.ts';
 import { failure } from '../../platform/problem.ts';
-import { type Destination, destinationOf, findScope, isOfFleet, memoryFailure } from './targets.ts';
+import { type Destination, writeDestination, findScope, isFleetMemory, memoryFailure } from './targets.ts';
 
 const FACT_CHARS_MAX = 200;
 
@@ -24,7 +24,7 @@ export interface Learned extends Destination {
 export async function learnIn(target: MemoryTarget, statement: Statement, named: string | null = null): Promise<Learned> {
   const request = learnRequest(statement);
   // In a fleet, default to the shared scope `universal`, because its agents would not see the user's private scope.
-  const wanted = named ?? (isOfFleet(target) ? 'universal' : null);
+  const wanted = named ?? (isFleetMemory(target) ? 'universal' : null);
   const answer = await withMemory(target, async (opened) => {
     const scope = await findScope(opened, wanted);
     return opened.say(memory.LearnIntent, { ...request, ...(scope === null ? {} : { scope }) });
@@ -32,7 +32,7 @@ export async function learnIn(target: MemoryTarget, statement: Statement, named:
     throw memoryFailure(error);
   });
   if (!answer.ok) throw failure('refused', answer.message, '');
-  return { id: answer.id ?? '', scope: answer.scope ?? '', text: request.text, ...destinationOf(target, wanted === 'universal') };
+  return { id: answer.id ?? '', scope: answer.scope ?? '', text: request.text, ...writeDestination(target, wanted === 'universal') };
 }
 
 /** Validates a statement and converts it to a request without a scope. The request's confidence is in thousandths. */

@@ -26,10 +26,10 @@ export function selectMemories(home: string, named: string | null): readonly Mem
   const names = all.flatMap(({ options }) => options.host ?? []);
   const host = [named, `fleet-${named}`].find((name) => names.includes(name));
   if (host !== undefined) return all.filter(({ options }) => options.host === host);
-  const there = names.length === 0 ? '' : ` (named memories: ${names.join(', ')})`;
+  const namesHint = names.length === 0 ? '' : ` (named memories: ${names.join(', ')})`;
   throw failure(
     'usage',
-    `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${there}`,
+    `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${namesHint}`,
     'skein status',
   );
 }
@@ -45,7 +45,7 @@ export function chooseMemory(
   skipsPrograms: boolean,
 ): MemoryTarget {
   // A fleet's memory stays a candidate, because its operator uses it too.
-  const candidates = skipsPrograms ? targets.filter((one) => one.options.host === undefined || isOfFleet(one)) : targets;
+  const candidates = skipsPrograms ? targets.filter((one) => one.options.host === undefined || isFleetMemory(one)) : targets;
   if (candidates.length > 1 && candidates[0]!.options.host !== undefined) {
     const hosts = candidates.map(({ options }) => options.host);
     throw failure('usage', `${home} has several memories: ${hosts.join(', ')}`, `skein memory ${action} --host ${hosts[0]}`);
@@ -53,12 +53,12 @@ export function chooseMemory(
   return candidates[0] ?? { options: { home }, stored: null };
 }
 
-export function destinationOf({ options }: MemoryTarget, writesUniversal: boolean): Destination {
+export function writeDestination({ options }: MemoryTarget, writesUniversal: boolean): Destination {
   const isProposed = writesUniversal && storedGroup(options) !== null;
   return { ...(options.host === undefined ? {} : { host: options.host }), ...(isProposed ? { proposed: true } : {}) };
 }
 
-export function isOfFleet({ options }: MemoryTarget): boolean {
+export function isFleetMemory({ options }: MemoryTarget): boolean {
   return options.host?.startsWith('fleet-') === true;
 }
 
@@ -83,15 +83,15 @@ export async function learnFromRuns(home: string): Promise<void> {
 }
 
 /** Expands a short name such as `notes` to `collective/notes~0123456789abcdef`, if exactly one scope matches. */
-export async function wholeScope(opened: MemoryAccess, scope: string): Promise<string> {
-  const fitting = (await opened.scopes()).filter((each) => each.startsWith(`collective/${scope}~`));
-  return fitting.length === 1 ? fitting[0]! : scope;
+export async function expandScopeName(opened: MemoryAccess, scope: string): Promise<string> {
+  const matches = (await opened.scopes()).filter((each) => each.startsWith(`collective/${scope}~`));
+  return matches.length === 1 ? matches[0]! : scope;
 }
 
 /** Resolves a scope to its full name. Throws unless it is in `among`, or, without `among`, is a valid scope name. */
 export async function findScope(opened: MemoryAccess, named: string | null, among?: readonly string[]): Promise<string | null> {
   if (named === null) return null;
-  const scope = await wholeScope(opened, named);
+  const scope = await expandScopeName(opened, named);
   if (among === undefined ? /^(instance|agent|universal|collective\/[!-~]+)$/.test(scope) : among.includes(scope)) return scope;
   const known = among ?? [...(await opened.scopes()), 'instance', 'agent', 'universal'];
   throw failure('usage', `there is no scope ${scope} here${hint(scope, [...known])}`, 'skein memory scopes');

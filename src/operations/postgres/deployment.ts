@@ -10,7 +10,7 @@ import type { Location } from '../location.ts';
 import { Cluster, type ControlPlane } from './cluster.ts';
 import { clusterHalts } from './halts.ts';
 
-const OVERTAKEN: Problem = {
+const CONCURRENT_CHANGE: Problem = {
   kind: 'refused',
   what: 'the policy was changed by another command in the meantime',
   details: [],
@@ -65,7 +65,7 @@ async function withPolicyCopy<T>({ database }: ControlPlane, use: (policy: Store
   const files = new PolicyFiles(mkdtempSync(join(tmpdir(), 'skein-policy-')));
   try {
     const pulled = await pullPolicy(database, files);
-    return await use({ files, share: async () => ((await pushPolicy(database, files, pulled)) ? null : OVERTAKEN) });
+    return await use({ files, share: async () => ((await pushPolicy(database, files, pulled)) ? null : CONCURRENT_CHANGE) });
   } finally {
     rmSync(files.home, { recursive: true, force: true });
   }

@@ -1,13 +1,13 @@
 /** Presents the partitions of a clustered fleet as one flow: its state, logs, messages, approvals and dead letters. */
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../core/contracts/host.ts';
-import { readClusterApprovals, tellPartition } from '../../features/fleet/cluster/control/approvals.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../core/contracts/host.ts';
+import { readClusterApprovals, commandPartition } from '../../features/fleet/cluster/control/approvals.ts';
 import { openSigner } from '../../features/flow/signer.ts';
 import { readClusterStatus, readOutlines } from '../../features/fleet/cluster/control/status.ts';
 import { readPartitions, readStoredDecisions, storedBlobs, unreadRegions } from '../../features/fleet/cluster/control/stored.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
 import { clusterOverview } from '../../features/fleet/inspect/overview.ts';
 import { clusterSource, readOutline } from '../../features/fleet/inspect/source.ts';
-import { approversOf } from '../../features/flow/approval-signature.ts';
+import { approvingSigners } from '../../features/flow/approval-signature.ts';
 import { loadPayload } from '../../features/flow/payloads.ts';
 import { failure } from '../../platform/problem.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
@@ -22,8 +22,8 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
     unreadable: await unreadRegions(link),
     // The decision on a canary goes to the first partition, and the others follow it.
     async decide(name, canary, to, by) {
-      const told = await tellPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
-      return told.ok ? { ok: true, value: 'live' } : told;
+      const result = await commandPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
+      return result.ok ? { ok: true, value: 'live' } : result;
     },
   };
 }
@@ -52,7 +52,7 @@ export async function openApprovals(cluster: Cluster, isShown: (id: string) => b
     unreadable: await unreadRegions(link),
     async signers() {
       const { authority } = await (await cluster.control()).halts.read();
-      return () => ({ own: openSigner(null, cluster.home), approvers: approversOf(authority) });
+      return () => ({ own: openSigner(null, cluster.home), approvers: approvingSigners(authority) });
     },
   };
 }
@@ -68,7 +68,7 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     return { place, main: null, hosts: [], unreadable: [] };
   const word = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
   const only = isWord && word === fleet ? null : word;
-  const partitions = (await readPartitions(link, HOST_ROOM, [DEAD_TABLE])).filter(({ name }) => name === (only ?? name));
+  const partitions = (await readPartitions(link, HOST_ACTOR, [DEAD_TABLE])).filter(({ name }) => name === (only ?? name));
   const { unreached } = await link.stores();
   const unreadable = unreached.flatMap((one) => (only === null || one.partitions.includes(only) ? [one.problem] : []));
   if (isWord && only !== null && unreadable.length > 0) throw failure('missing', unreadable[0]!, 'skein doctor');
@@ -81,8 +81,8 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
     source: () => clusterSource(link),
     async settle(key, action, { person = null, from = null } = {}) {
-      const told = await tellPartition(link, partition.name, { verb: 'dead-letter', action, key, person, from }, 'skein dlq');
-      return told.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : told;
+      const result = await commandPartition(link, partition.name, { verb: 'dead-letter', action, key, person, from }, 'skein dlq');
+      return result.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : result;
     },
   }));
   return { place, main: null, hosts, unreadable };

@@ -4,11 +4,11 @@
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { SkeinError } from '../../core/kernel/index.ts';
 import { ANY_KEY, haltId } from '../../core/protocol/halt-order.ts';
-import { awaitAnswers, type NodeAnswer, nodesToAsk } from '../../features/fleet/cluster/control/acknowledgements.ts';
+import { awaitAcknowledgements, type NodeAnswer, nodesToAsk } from '../../features/fleet/cluster/control/acknowledgements.ts';
 import { HaltMirror, localHalts } from '../../features/fleet/cluster/control/halt-mirror.ts';
 import { openSigner, type Operator } from '../../features/flow/signer.ts';
 import { isHomeBusy } from '../../platform/halt/halts.ts';
-import { changeOperators, onBehalfOf, operatorsOf, resumeHalt, rowOf } from '../../platform/halt/orders.ts';
+import { changeOperators, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from '../../platform/halt/orders.ts';
 import type { HaltAnswer, HaltRequest, ResumeReport } from '../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
 import type { HaltControl } from '../deployment.ts';
@@ -20,7 +20,7 @@ import type { Cluster } from './cluster.ts';
 export function clusterHalts(cluster: Cluster): HaltControl {
   const active: HaltControl['active'] = async () => {
     const log = await (await cluster.control()).halts.read();
-    return log.inForce(null).map((one) => rowOf(one, log));
+    return log.inForce(null).map((one) => toHaltRow(one, log));
   };
   return {
     async order(request, person) {
@@ -54,7 +54,7 @@ export function clusterHalts(cluster: Cluster): HaltControl {
     plan: () => planHalt(cluster),
     async operators(key) {
       const { halts } = await cluster.control();
-      const report = operatorsOf(await halts.read(), openSigner(key, cluster.home), null);
+      const report = buildOperatorsReport(await halts.read(), openSigner(key, cluster.home), null);
       const id = halts.firstAuthority.signers.at(-1)!.publicKey;
       return { ...report, operators: report.operators.filter(({ publicKey }) => publicKey !== id) };
     },
@@ -91,7 +91,7 @@ async function order(
   onRecorded(id);
   const durableMs = Math.round(performance.now() - began);
   const isMirrored = await withMirror(cluster, () => true);
-  const nodes = await awaitAnswers(database, appended.order.epoch);
+  const nodes = await awaitAcknowledgements(database, appended.order.epoch);
   const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
   const isMissed = isMirrored === null && home !== null && asked.scope === 'global' && isHomeBusy(home);
   const isUnknown = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
@@ -102,7 +102,7 @@ async function order(
     by: operator.name,
     durableMs,
     acknowledgedMs: isAcknowledged ? Math.round(performance.now() - began) : null,
-    answers: nodes.map((node) => answerOf(node, nodeName(node, nodes))),
+    answers: nodes.map((node) => toHaltAnswer(node, nodeName(node, nodes))),
     fenced: 0,
     resumeNeeds,
     roles,
@@ -179,7 +179,7 @@ function nodeName({ fleet, node }: Pick<NodeAnswer, 'fleet' | 'node'>, all: read
   return `node ${all.every((one) => one.fleet === fleet) ? node : `${fleet}/${node}`}`;
 }
 
-function answerOf({ state, stopped, left, leaseExpired, leaseMs }: NodeAnswer, who: string): HaltAnswer {
+function toHaltAnswer({ state, stopped, left, leaseExpired, leaseMs }: NodeAnswer, who: string): HaltAnswer {
   if (state === 'acknowledged') return { who, acknowledged: true, stopped, left, detail: '' };
   const lease = leaseExpired
     ? 'its lease has expired, so it starts nothing'

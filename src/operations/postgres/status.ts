@@ -3,52 +3,52 @@ import { ALERT_RULES } from '../../core/governance/alerts.ts';
 import { activePolicy } from '../../features/fleet/cluster/control/policy-mirror.ts';
 import { askNodes, readClusterStatus } from '../../features/fleet/cluster/control/status.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
-import { type Attention, attentionOfFlow, attentionOfHalt, attentionOfLetters, attentionOfNode } from '../attention.ts';
-import { attentionOfPartitions, type Health, healthOfNode } from '../attention.ts';
+import { type Attention, flowAttention, haltAttention, deadLetterAttention, nodeAttention } from '../attention.ts';
+import { partitionAttention, type Health, parseNodeHealth } from '../attention.ts';
 import { FLOW_HOST } from '../host-names.ts';
-import { formatSamples, type Metrics, samplesIn } from '../metrics.ts';
+import { formatSamples, type Metrics, sampleLines } from '../metrics.ts';
 import type { FleetStatus, NodeRow } from '../status.ts';
 
 export async function readStatus(link: ClusterClient): Promise<FleetStatus> {
   const read = await readClusterStatus(link);
   const { flow, partitions, halts, unreached } = read;
   const [answers, policy] = await Promise.all([askNodes(link, read.nodes, 'health'), activePolicy(link.database)]);
-  const heldBy = (node: string | null): string[] => partitions.flatMap((one) => (one.node === node ? [one.name] : []));
+  const partitionsOwnedBy = (node: string | null): string[] => partitions.flatMap((one) => (one.node === node ? [one.name] : []));
   const nodes = answers.map(({ node: { name, state, labels, machine, pid, startedAt }, answer }): NodeRow => {
     const row = { name, state, labels, machine, pid, startedAt: new Date(startedAt).toISOString() };
-    return { ...row, partitions: heldBy(name), ...healthOfNode(answer) };
+    return { ...row, partitions: partitionsOwnedBy(name), ...parseNodeHealth(answer) };
   });
   const dead = partitions.reduce((sum, { deadLetters }) => sum + (deadLetters ?? 0), 0);
   const attention = [
-    ...halts.map(attentionOfHalt),
-    ...nodes.flatMap(attentionOfNode),
+    ...halts.map(haltAttention),
+    ...nodes.flatMap(nodeAttention),
     ...unreached.map(({ region, problem }): Attention => ({
       kind: 'unreadable',
       subject: `region ${region}`,
       what: problem,
       next: '',
     })),
-    ...attentionOfPartitions(flow.name, flow.nodes.length, heldBy(null)),
-    ...attentionOfLetters(FLOW_HOST + flow.name, dead, 'skein dlq'),
-    ...attentionOfFlow(flow),
+    ...partitionAttention(flow.name, flow.nodes.length, partitionsOwnedBy(null)),
+    ...deadLetterAttention(FLOW_HOST + flow.name, dead, 'skein dlq'),
+    ...flowAttention(flow),
   ];
   return { ...read, kind: 'postgres', database: link.database.name, leaseMs: link.fleet.leaseMs, attention, nodes, policy };
 }
 
 export async function readHealth(link: ClusterClient): Promise<Health> {
   const [nodes, owners] = await Promise.all([link.nodes(), link.owners()]);
-  const unheld = owners.filter(({ node }) => node === null).map(({ host }) => host);
-  const attention = attentionOfPartitions(link.fleet.name, nodes.filter(({ state }) => state !== 'dead').length, unheld);
+  const unowned = owners.filter(({ node }) => node === null).map(({ host }) => host);
+  const attention = partitionAttention(link.fleet.name, nodes.filter(({ state }) => state !== 'dead').length, unowned);
   const alerts: Health['alerts'][number][] = [];
   for (const { node, answer } of await askNodes(link, nodes, 'health')) {
-    const health = healthOfNode(answer);
+    const health = parseNodeHealth(answer);
     const problems: string[] = [];
     for (const problem of health.problems) {
       const rule = ALERT_RULES.find(({ name }) => problem.startsWith(`${name}: `))?.name;
       if (rule === undefined) problems.push(problem);
       else alerts.push({ subject: `node ${node.name}`, rule, detail: problem.slice(rule.length + 2) });
     }
-    attention.push(...attentionOfNode({ ...node, ...health, problems }));
+    attention.push(...nodeAttention({ ...node, ...health, problems }));
   }
   return { attention, alerts, unreadable: [] };
 }
@@ -57,7 +57,7 @@ export async function readHealth(link: ClusterClient): Promise<Health> {
 export async function readMetrics(link: ClusterClient): Promise<Metrics> {
   const answers = await askNodes(link, await link.nodes(), 'metrics');
   const lines = answers.flatMap(({ node, answer }) =>
-    samplesIn(answer.ok ? `skein_node_up 1\n${answer['text'] as string}` : 'skein_node_up 0').map((line) =>
+    sampleLines(answer.ok ? `skein_node_up 1\n${answer['text'] as string}` : 'skein_node_up 0').map((line) =>
       line.replace(/[{ ]/, (end) => `{node="${node.name}"${end === '{' ? ',' : '} '}`),
     ),
   );

@@ -14,7 +14,7 @@ const run = is.rule('a run number or a ledger name, as a string', (value) => typ
 const count = is.number(-Infinity);
 const micros = is.nullable(is.rule('a whole number from 0', (value) => Number.isSafeInteger(value) && (value as number) >= 0));
 const amount = is.optional(is.rule('a number', (value) => typeof value === 'number'));
-const pruning: OptionRule = (value, name) => {
+const pruneOptions: OptionRule = (value, name) => {
   const { keep, days } = (value ?? {}) as { readonly keep?: unknown; readonly days?: unknown };
   return is.object(value, name) ?? amount(keep, `${name}.keep`) ?? amount(days, `${name}.days`);
 };
@@ -44,7 +44,7 @@ const runRequest: OptionRule = (value, name) => {
     is.object(value, name) ?? is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ?? base(given.base, `${name}.base`)
   );
 };
-const adding = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
+const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
 const choice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
   const texts = is.listOf(text);
@@ -52,19 +52,19 @@ const choice: OptionRule = (value, name) => {
   return is.object(value, name) ?? wrong ?? texts(args, `${name}.args`) ?? texts(capabilities, `${name}.capabilities`);
 };
 
-const resolving = is.shape({
+const resolveOptions = is.shape({
   resolve: is.boolean,
   costDayMax: micros,
   onResolve: is.function,
   forge: is.oneOf('github', 'gitea'),
 });
 /** Checks only the known properties, because callers of earlier releases may pass additional ones. */
-const delivering: OptionRule = (value, name) => {
+const deliveryOptions: OptionRule = (value, name) => {
   const { resolve, costDayMax, onResolve, forge } = (value ?? {}) as Readonly<Record<string, unknown>>;
-  return options(value, name) ?? resolving({ resolve, costDayMax, onResolve, forge }, name);
+  return options(value, name) ?? resolveOptions({ resolve, costDayMax, onResolve, forge }, name);
 };
 
-const drafting = is.shape({
+const draftOptions = is.shape({
   from: is.required(is.path),
   out: is.path,
   force: is.boolean,
@@ -86,7 +86,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   },
   drill: {},
   prepare: { request: runRequest },
-  draft: { request: is.object, options: drafting },
+  draft: { request: is.object, options: draftOptions },
   start: { prepared: is.object, options },
   resume: { run, limits: is.object, options },
   metrics: { run },
@@ -104,8 +104,8 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   reportOf: { run },
   list: {},
   review: { run, decision: is.object },
-  addTask: { run, task: newTask, options: adding },
-  addTasks: { run, file: text, options: adding },
+  addTask: { run, task: newTask, options: addOptions },
+  addTasks: { run, file: text, options: addOptions },
   cancelTask: { run, task: text, options: person },
   reply: {
     run,
@@ -121,11 +121,11 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     options: is.optional(is.shape({ by: text, id: text, task: text, isDone: is.boolean, costMax: micros, costDayMax: micros })),
   },
   open: { run, task: text },
-  land: { run, tasks: is.listOf(text), options: delivering },
-  publish: { run, text: is.nullable(is.object), options: delivering },
-  publishTasks: { run, tasks: is.listOf(text), options: delivering },
+  land: { run, tasks: is.listOf(text), options: deliveryOptions },
+  publish: { run, text: is.nullable(is.object), options: deliveryOptions },
+  publishTasks: { run, tasks: is.listOf(text), options: deliveryOptions },
   drop: { run, options: is.object },
-  prune: { options: pruning },
+  prune: { options: pruneOptions },
   agents: { configured: is.optional(is.listOf(choice)) },
   resetAgent: { name: text },
 };

@@ -6,29 +6,29 @@ import { join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
 import { isInstalled } from '../../features/run/adapters/agents/model/choice.ts';
 import { PRESETS } from '../../features/run/adapters/agents/presets/preset-table.ts';
-import { agentsOnPath, loginOf } from '../../features/run/adapters/agents/presets/presets.ts';
+import { agentsOnPath, detectLogin } from '../../features/run/adapters/agents/presets/presets.ts';
 import { NO_CHECKS } from '../../features/run/index.ts';
 import { userPath } from '../../features/run/adapters/environment/env.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
-import { cacheHome, cloneHome, placesOf } from '../../runtime/embedded/places.ts';
+import { cacheHome, cloneHome, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { gitVersion } from '../../features/run/adapters/repository/open.ts';
-import { lookAtStore } from '../../runtime/embedded/store/reading.ts';
+import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { detectSandbox } from '../../runtime/embedded/warden/sandbox.ts';
 import { namespaceRemedy } from '../../runtime/embedded/warden/remedy.ts';
 import { agentSandboxProblem } from '../../features/run/workspace/agent-sandbox.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { unavailableNote } from '../../features/run/prepare.ts';
-import { freeAt, roomOnDisk, sizeOf } from '../../features/run/disk-space.ts';
+import { freeBytesAt, diskSpaceProblem, directorySize } from '../../features/run/disk-space.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { Prepared, RunRow } from '../../features/run/types.ts';
 import { EXTRAS } from './optional-packages.ts';
-import { GONE, storesOf } from '../ledger/verify-all.ts';
+import { MISSING_LEDGER_TEXT, findLedgerStores } from '../ledger/verify-all.ts';
 
 export interface Finding {
   readonly about: string;
   /**
-   * `fit`: no problem. `less`: a warning, because Skein is limited or something awaits a person. `missing`: runs cannot start.
+   * `passed`: no problem. `warning`: a warning, because Skein is limited or something awaits a person. `missing`: runs cannot start.
    */
   readonly state: 'fit' | 'less' | 'missing';
   readonly what: string;
@@ -40,32 +40,32 @@ const FILES_MIN = 1024; // the Linux default, which test runners assume
 const CLOCK_BEHIND_MS = 60_000; // a record that is further in the future than this suggests a wrong clock
 const SHOWN_MAX = 5; // findings shown per kind; further ones are only counted
 
-const fit = (about: string, what: string): Finding => ({ about, state: 'fit', what, next: '' });
-const less = (about: string, what: string, next: string): Finding => ({ about, state: 'less', what, next });
+const passed = (about: string, what: string): Finding => ({ about, state: 'fit', what, next: '' });
+const warning = (about: string, what: string, next: string): Finding => ({ about, state: 'less', what, next });
 
 export function missing(about: string, { what, details, next }: Problem): Finding {
   return { about, state: 'missing', what: [what, ...details].join('; '), next };
 }
 
 export async function examineMachine(cwd: string): Promise<readonly Finding[]> {
-  const [git, sandbox, files] = await Promise.all([gitVersion({ exec: direct }, '/'), sandboxHere(), openFiles()]);
+  const [git, sandbox, files] = await Promise.all([gitVersion({ exec: direct }, '/'), checkSandbox(), checkOpenFiles()]);
   return [
-    fit('node', process.versions.node),
+    passed('node', process.versions.node),
     git.ok
-      ? fit('git', git.version.replace('git version ', ''))
+      ? passed('git', git.version.replace('git version ', ''))
       : { about: 'git', state: 'missing', what: git.message, next: git.todo },
     sandbox,
-    await cacheHere(),
-    ...(await agentsHere()),
+    await checkCache(),
+    ...(await checkAgents()),
     files,
-    extras(cwd),
+    checkOptionalPackages(cwd),
   ];
 }
 
-async function sandboxHere(): Promise<Finding> {
+async function checkSandbox(): Promise<Finding> {
   const { mode, why } = await detectSandbox();
-  if (mode === 'full') return fit('sandbox', `full${why === '' ? '' : `; ${why}`}`);
-  const means =
+  if (mode === 'full') return passed('sandbox', `full${why === '' ? '' : `; ${why}`}`);
+  const consequence =
     mode === 'none'
       ? 'agents and checks run with your permissions; changes outside their clones are detected, not prevented'
       : 'checks have no network access; changes outside the clones are detected, not prevented';
@@ -77,26 +77,26 @@ async function sandboxHere(): Promise<Finding> {
           ? 'npm install @anthropic-ai/sandbox-runtime'
           : 'run Skein outside any other sandbox: macOS does not nest them'
         : 'use Linux or macOS if you need the full sandbox';
-  return less('sandbox', `${mode}: ${means} (${why})`, next);
+  return warning('sandbox', `${mode}: ${consequence} (${why})`, next);
 }
 
-async function cacheHere(): Promise<Finding> {
+async function checkCache(): Promise<Finding> {
   const [cache, clones] = [cacheHome(), cloneHome()];
-  const free = `${((await freeAt(clones)) / 1e9).toFixed(0)} GB free`;
+  const free = `${((await freeBytesAt(clones)) / 1e9).toFixed(0)} GB free`;
   if (clones === cache && /[/\\]\./.test(cache) && process.env.SKEIN_CACHE !== cache)
-    return less(
+    return warning(
       'cache',
       `${cache}, ${free}: tools that skip hidden directories will find no files in the clones there`,
       'set SKEIN_CACHE to a directory that is not hidden',
     );
-  return fit('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
+  return passed('cache', clones === cache ? `${cache}, ${free}` : `${cache}, clones in ${clones}, ${free}`);
 }
 
-async function agentsHere(): Promise<readonly Finding[]> {
-  const found = agentsOnPath(userPath(process.env)).map(({ name }) => ({ name, ...loginOf(name, process.env) }));
+async function checkAgents(): Promise<readonly Finding[]> {
+  const found = agentsOnPath(userPath(process.env)).map(({ name }) => ({ name, ...detectLogin(name, process.env) }));
   if (found.length === 0)
     return [
-      less(
+      warning(
         'agents',
         'none on PATH: Skein can find work and apply automatic fixes, but your own tasks need an agent',
         `install one of ${PRESETS.map(({ name }) => name).join(', ')}, or use any command: --agent './fix.sh {task}'`,
@@ -106,18 +106,18 @@ async function agentsHere(): Promise<readonly Finding[]> {
   const codex = found.flatMap(({ name }) => (name === 'codex' ? { name, argv: [name, 'exec'] } : []));
   const blocked = await agentSandboxProblem(codex, (await detectSandbox()).mode);
   return found.map(({ name, seen, next, hidden }) => {
-    if (name === 'codex' && blocked !== null) return less(name, blocked.what, blocked.next);
+    if (name === 'codex' && blocked !== null) return warning(name, blocked.what, blocked.next);
     if (hidden !== null)
-      return fit(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
-    if (seen !== null) return fit(name, `on PATH, login: ${seen}`);
+      return passed(name, `on PATH, login: ${seen}; if its credentials are in ${hidden}, runs need --sandbox-read ${hidden}`);
+    if (seen !== null) return passed(name, `on PATH, login: ${seen}`);
     // This is no warning on macOS, whose keychain cannot be inspected, or if another agent is ready to use.
     const what = 'on PATH, but no login was found';
-    return process.platform === 'darwin' || ready.length > 0 ? fit(name, what) : less(name, what, next);
+    return process.platform === 'darwin' || ready.length > 0 ? passed(name, what) : warning(name, what, next);
   });
 }
 
 /** Checks the open-file limit that child processes inherit, which Node has already raised for itself. */
-async function openFiles(): Promise<Finding> {
+async function checkOpenFiles(): Promise<Finding> {
   const { stdout } = await direct(['sh', '-c', 'ulimit -n'], {
     cwd: '/',
     env: {},
@@ -127,16 +127,16 @@ async function openFiles(): Promise<Finding> {
   });
   const text = stdout.toString().trim();
   if (Number(text) < FILES_MIN)
-    return less('open files', `the limit is ${text} per process, but test runners need ${FILES_MIN}`, `ulimit -n ${FILES_MIN}`);
-  return fit('open files', `${text} per process`);
+    return warning('open files', `the limit is ${text} per process, but test runners need ${FILES_MIN}`, `ulimit -n ${FILES_MIN}`);
+  return passed('open files', `${text} per process`);
 }
 
-function extras(cwd: string): Finding {
-  const isHere = (one: (typeof EXTRAS)[number]): boolean => one.packages.every((name) => isInstalled(name, cwd));
-  const here = EXTRAS.filter(isHere);
-  const absent = EXTRAS.filter((one) => !here.includes(one));
+function checkOptionalPackages(cwd: string): Finding {
+  const isAvailable = (one: (typeof EXTRAS)[number]): boolean => one.packages.every((name) => isInstalled(name, cwd));
+  const installed = EXTRAS.filter(isAvailable);
+  const absent = EXTRAS.filter((one) => !installed.includes(one));
   const install = absent.map(({ gives, packages }) => `${gives} (npm install ${packages.join(' ')})`).join(', ');
-  return fit(
+  return passed(
     'packages',
     absent.length === 0 ? 'all optional packages are installed' : `optional packages are not installed for: ${install}`,
   );
@@ -148,13 +148,13 @@ export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
   const { spec, unavailable, notes } = prepared.value;
   const { agentsMax, checksMax } = spec.limits;
   // These notes are reported as separate findings.
-  const said = new Set([...unavailable.map(unavailableNote), NO_CHECKS]);
+  const reportedSeparately = new Set([...unavailable.map(unavailableNote), NO_CHECKS]);
   return [
-    ...unavailable.map(({ check, cause, todo }) => less(check, cause, todo)),
-    ...(notes.includes(NO_CHECKS) ? [less('checks', ...(NO_CHECKS.split('; ') as [string, string]))] : []),
-    ...(spec.checks.length === 0 ? [] : [fit('checks', spec.checks.map(({ name }) => name).join(', '))]),
-    fit('at once', `agents: ${agentsMax}, checks: ${checksMax}`),
-    ...notes.filter((note) => !said.has(note) && !note.startsWith('sandbox: ')).map((note) => fit('note', note)),
+    ...unavailable.map(({ check, cause, todo }) => warning(check, cause, todo)),
+    ...(notes.includes(NO_CHECKS) ? [warning('checks', ...(NO_CHECKS.split('; ') as [string, string]))] : []),
+    ...(spec.checks.length === 0 ? [] : [passed('checks', spec.checks.map(({ name }) => name).join(', '))]),
+    passed('at once', `agents: ${agentsMax}, checks: ${checksMax}`),
+    ...notes.filter((note) => !reportedSeparately.has(note) && !note.startsWith('sandbox: ')).map((note) => passed('note', note)),
   ];
 }
 
@@ -165,67 +165,67 @@ export async function examineHome(
   now: number,
   home: string = join(repository, '.skein'),
 ): Promise<{ readonly findings: readonly Finding[]; readonly halts: readonly HaltRow[] }> {
-  const places = placesOf(repository, process.env, home);
-  const [room, size] = await Promise.all([roomOnDisk(repository), sizeOf(places.home)]);
-  const halts = new Halts(places).look();
-  const { stores, newest } = hostsIn(places, runs);
+  const places = repositoryPlaces(repository, process.env, home);
+  const [diskProblem, size] = await Promise.all([diskSpaceProblem(repository), directorySize(places.home)]);
+  const halts = new Halts(places).listReadOnly();
+  const { stores, newest } = checkHostStores(places, runs);
   const last = Math.max(newest, ...runs.map(({ startedAt }) => startedAt));
   const findings = [
-    ...(room === null ? [] : [missing('disk', room)]),
+    ...(diskProblem === null ? [] : [missing('disk', diskProblem)]),
     ...(halts.ok ? [] : [missing('halts', halts.problem)]),
-    ...few(runs.flatMap(runFinding), 'skein runs'),
-    ...few(stores, 'skein verify --all'),
+    ...limitFindings(runs.flatMap(runFinding), 'skein runs'),
+    ...limitFindings(stores, 'skein verify --all'),
     ...(last > now + CLOCK_BEHIND_MS
       ? [
-          less(
+          warning(
             'clock',
             `the clock is ${Math.round((last - now) / 60_000)} min behind the newest record`,
             'if the clock is wrong, correct it or enable NTP; if it was ahead before, only the times in the history stay ahead',
           ),
         ]
       : []),
-    fit('.skein', `runs: ${runs.length}, ${size === null ? 'too many files to measure' : `${Math.ceil(size / 1e6)} MB`}`),
+    passed('.skein', `runs: ${runs.length}, ${size === null ? 'too many files to measure' : `${Math.ceil(size / 1e6)} MB`}`),
   ];
   return { findings, halts: halts.ok ? halts.value : [] };
 }
 
 function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Finding[] {
-  if (phase === 'unreadable') return [less(`run ${run}`, reason, `skein status ${run}`)];
+  if (phase === 'unreadable') return [warning(`run ${run}`, reason, `skein status ${run}`)];
   if (phase !== 'interrupted') return [];
-  return [less(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
+  return [warning(`run ${run}`, `interrupted; ${landed} of ${tasks} tasks landed`, `skein resume ${run}`)];
 }
 
 /**
  * Finds missing or unreadable stores of hosts other than runs, and the time of their newest commit. A killed host is no problem,
  * because it recovers when it is opened.
  */
-function hostsIn(
-  places: ReturnType<typeof placesOf>,
+function checkHostStores(
+  places: ReturnType<typeof repositoryPlaces>,
   runs: readonly RunRow[],
 ): { readonly stores: readonly Finding[]; readonly newest: number } {
   const found: Finding[] = [];
   let newest = 0;
-  const look = (about: string, see: () => void): void => {
+  const tryCheck = (about: string, check: () => void): void => {
     try {
-      see();
+      check();
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      found.push(less(about, error.message, 'skein verify --all'));
+      found.push(warning(about, error.message, 'skein verify --all'));
     }
   };
-  look('witness', () => {
-    const { stores, gone } = storesOf(
+  tryCheck('witness', () => {
+    const { stores, gone } = findLedgerStores(
       places,
       runs.map(({ run }) => run),
     );
-    for (const name of gone) found.push(less(name, `its ledger ${GONE}`, 'skein verify --all'));
+    for (const name of gone) found.push(warning(name, `its ledger ${MISSING_LEDGER_TEXT}`, 'skein verify --all'));
     for (const [name, path] of stores)
-      if (!name.startsWith('run/')) look(name, () => (newest = Math.max(newest, lookAtStore(path)?.asOf ?? 0)));
+      if (!name.startsWith('run/')) tryCheck(name, () => (newest = Math.max(newest, readStoreStatus(path)?.asOf ?? 0)));
   });
   return { stores: found, newest };
 }
 
-function few(findings: readonly Finding[], all: string): readonly Finding[] {
+function limitFindings(findings: readonly Finding[], all: string): readonly Finding[] {
   const more = findings.length - SHOWN_MAX;
-  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), less('more', `${more} more of the same kind`, all)];
+  return more <= 0 ? findings : [...findings.slice(0, SHOWN_MAX), warning('more', `${more} more of the same kind`, all)];
 }

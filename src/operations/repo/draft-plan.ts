@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { roomOnDisk } from '../../features/run/disk-space.ts';
+import { diskSpaceProblem } from '../../features/run/disk-space.ts';
 import { DRAFT_PREFIX, draftWithAgent } from '../../features/run/drafting/draft-with-agent.ts';
 import { checkOutput, readSpec } from '../../features/run/drafting/files.ts';
 import type { DraftOptions, PlanDraft } from '../../features/run/drafting/types.ts';
@@ -32,7 +32,7 @@ export async function draftPlan(site: Site, request: RunRequest, options: DraftO
   const prepared = await prepareRun(site, { ...rest, wallTimeMs, tasksFile: null, messages: [TASK], goals: [], machines: [] });
   if (!prepared.ok) return prepared;
   const { spec: planned, costDayMax, notes } = prepared.value;
-  const problem = (await site.halts.refusal(haltScopes(planned, planned.agents))) ?? (await roomOnDisk(site.repository));
+  const problem = (await site.halts.refusal(haltScopes(planned, planned.agents))) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
   const run = `${DRAFT_PREFIX}${randomBytes(4).toString('hex')}`;
   const limits = await withinDailyBudget(site, run, planned, 0, costDayMax);

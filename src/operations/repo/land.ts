@@ -1,7 +1,7 @@
 /** Delivers the work of a run: to the checked-out branch, or as a pull request. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type {
@@ -41,10 +41,10 @@ export async function land(
   const landed = await landRun(site, stored.value.view, tasks, options, resolve);
   if (!landed.ok || landed.value.how === 'already there') return landed;
   const { branch, from, to, notes = [] } = landed.value;
-  const failure = await record(site, by, (person) => ({
+  const failure = await recordInLedger(site, by, (person) => ({
     kind: 'delivery',
     delivery: { run, by: person, branch, from, to },
-  })).catch(messageOf);
+  })).catch(errorMessage);
   if (failure === null) return landed;
   return { ok: true, value: { ...landed.value, notes: [...notes, `the ledger may not have this landing: ${failure}`] } };
 }
@@ -53,16 +53,16 @@ export async function land(
 export async function recordSent(site: Site, run: string, all: readonly work.OutwardAction[]): Promise<string[]> {
   for (let start = 0; start < all.length; start += ACTIONS_PER_MESSAGE) {
     const actions = all.slice(start, start + ACTIONS_PER_MESSAGE);
-    const failure = await record(site, '', (by) => ({ kind: 'outward', outward: { run, by, actions } })).catch(messageOf);
+    const failure = await recordInLedger(site, '', (by) => ({ kind: 'outward', outward: { run, by, actions } })).catch(errorMessage);
     if (failure !== null) return [`the ledger may not have what was sent: ${failure}`];
   }
   return [];
 }
 
 /** Appends an entry through the run's live host, or reopens the ended run to do so. Returns why that failed, or null. */
-async function record(site: Site, by: string, entryBy: (person: string) => Entry): Promise<string | null> {
-  const { personOf, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
-  const entry = entryBy(await personOf(site.repository, by));
+async function recordInLedger(site: Site, by: string, entryBy: (person: string) => Entry): Promise<string | null> {
+  const { resolvePersonName, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
+  const entry = entryBy(await resolvePersonName(site.repository, by));
   const data = entry.kind === 'delivery' ? entry.delivery : entry.outward;
   for (let tries = 0; tries < RECORD_TRIES; tries++) {
     const stored = await storedRun(site, data.run);
@@ -91,7 +91,7 @@ export async function publish(
   if (!stored.ok) return stored;
   const { publishRun } = await import('../../features/run/delivery/publish-run.ts');
   const { view } = stored.value;
-  return recording(site, run, (noting) => publishRun(noting, view, text, options, resolverFor(site, run, options)), withNotes);
+  return withRecordedActions(site, run, (recordingSite) => publishRun(recordingSite, view, text, options, resolverFor(site, run, options)), withNotes);
 }
 
 export async function publishTasks(
@@ -103,16 +103,16 @@ export async function publishTasks(
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
   const publishing = await import('../../features/run/delivery/publish-tasks.ts');
-  return recording(
+  return withRecordedActions(
     site,
     run,
-    (noting) => publishing.publishTasks(noting, stored.value.view, tasks, options, resolverFor(site, run, options)),
+    (recordingSite) => publishing.publishTasks(recordingSite, stored.value.view, tasks, options, resolverFor(site, run, options)),
     (results, notes) => results.map((result) => withNotes(result, notes)),
   );
 }
 
 /** Calls `send` and records its outward actions in the ledger, even if it fails. */
-async function recording<T>(
+async function withRecordedActions<T>(
   site: Site,
   run: string,
   send: (site: Site & { readonly onSent: (action: work.OutwardAction) => void }) => Promise<Outcome<T>>,

@@ -6,16 +6,16 @@ import type { VerifyOptions } from '../../runtime/embedded/index.ts';
 import { allocateRun, ensureBranch } from '../../features/run/adapters/repository/open.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
-import { deadLettersOf, settleLetter } from '../../platform/dead-letters.ts';
+import { readDeadLetters, retryOrDropLetter } from '../../platform/dead-letters.ts';
 import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewOf } from '../../features/run/projection.ts';
+import { viewFromRecords } from '../../features/run/projection.ts';
 import { verifyRun } from '../../features/run/evidence/receipts.ts';
 import type { DeadLetterDone, Explanation, Outcome } from '../../platform/types.ts';
 import type { LedgerReport, ReplayReport } from '../../features/run/types.ts';
 import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
-import { hostStore, storesOf, verifyFleet } from '../ledger/verify-all.ts';
+import { hostStore, findLedgerStores, verifyAllLedgers } from '../ledger/verify-all.ts';
 import { type Site, missingRun, runsWithStore } from './run-records.ts';
 
 export function verifyOne(site: Site, run: string, options: VerifyOptions = {}): Promise<Outcome<LedgerReport>> {
@@ -36,7 +36,7 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
 export async function verifyAll(site: Site, against: string | null): Promise<Outcome<FleetLedgers>> {
   const runs = await runsWithStore(site);
   try {
-    return verifyFleet(site.places, runs, against);
+    return verifyAllLedgers(site.places, runs, against);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('missing', `the witness cannot be read: ${error.message}`, [], `the file is ${site.places.witness}`);
@@ -73,7 +73,7 @@ export async function explain(site: Site, run: string, subject: string): Promise
 async function explainAcrossLedgers(site: Site, message: string): Promise<Outcome<Explanation>> {
   const { explainMessage } = await import('../ledger/explain-message.ts');
   try {
-    return await explainMessage(storesOf(site.places, await runsWithStore(site)).stores, message);
+    return await explainMessage(findLedgerStores(site.places, await runsWithStore(site)).stores, message);
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('missing', `a ledger in this state directory cannot be read: ${error.message}`, [], 'skein verify --all');
@@ -85,7 +85,7 @@ export async function fork(site: Site, from: string, entry: number): Promise<Out
   const state = await withLedger(site, from, () => stateAt(site.places, site.repository, from, entry));
   if (!state.ok) return state;
   const records = state.value;
-  const view = viewOf(records);
+  const view = viewFromRecords(records);
   if (view === null) {
     const what = `run ${from} cannot be forked at entry ${entry}: it had not started yet`;
     return refuse('refused', what, [], `skein explain TASK --run ${from}`);
@@ -100,7 +100,7 @@ export async function readLetters(site: Site, run: string): Promise<Outcome<read
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
   try {
-    return { ok: true, value: deadLettersOf(path) };
+    return { ok: true, value: readDeadLetters(path) };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('missing', `the dead letters of ${run} cannot be read: ${error.message}`, [], `the file is ${path}`);
@@ -108,7 +108,7 @@ export async function readLetters(site: Site, run: string): Promise<Outcome<read
 }
 
 export function decideLetter(site: Site, run: string, key: string, action: 'retry' | 'drop'): Promise<Outcome<DeadLetterDone>> {
-  return settleLetter({ run, store: ledgerPath(site, run) }, key, action);
+  return retryOrDropLetter({ run, store: ledgerPath(site, run) }, key, action);
 }
 
 /** `name` is a run, a mesh, another host of this state directory, or the policy ledger. */
@@ -118,15 +118,15 @@ function ledgerPath(site: Site, name: string): string {
   return (name.startsWith('host/') ? hostStore(site.places, name) : null) ?? site.places.store(name);
 }
 
-/** Calls `look` if the ledger exists, and turns a store error into a failed outcome. */
-async function withLedger<T>(site: Site, run: string, look: () => Outcome<T> | Promise<Outcome<T>>): Promise<Outcome<T>> {
+/** Calls `read` if the ledger exists, and turns a store error into a failed outcome. */
+async function withLedger<T>(site: Site, run: string, read: () => Outcome<T> | Promise<Outcome<T>>): Promise<Outcome<T>> {
   const path = ledgerPath(site, run);
   if ((await stat(path).catch(() => null)) === null) {
     if (run !== POLICY_LEDGER) return missingRun(site, run);
     return refuse('missing', 'no policy has been activated in this repository', [], 'skein policy activate --key FILE');
   }
   try {
-    return await look();
+    return await read();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse(

@@ -5,7 +5,7 @@ import { checkArgument, checkOptions, is } from '../../core/kernel/options.ts';
 import { withCheckedArguments } from './arguments.ts';
 import type { GitIo } from '../../features/run/adapters/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { locateRepository } from '../../features/run/adapters/repository/open.ts';
 import type { AgentMemory } from '../../features/run/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
@@ -13,7 +13,7 @@ import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { isRestoring } from '../backup/restoring.ts';
 import type { Fleet, OpenFleet, Runs } from './types.ts';
-import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, siteOfRun } from './run-records.ts';
+import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
 import { land, publish, publishTasks, recordSent } from './land.ts';
 import { orderHalt } from './run-halts.ts';
 import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
@@ -56,10 +56,10 @@ async function open(caller: string, cwd: string, options: { readonly home?: stri
     const restored = await (await import('../backup/restore.ts')).finishRestore(parent, path);
     if (!restored.ok) return restored;
   }
-  const places = placesOf(parent, process.env, path);
+  const places = repositoryPlaces(parent, process.env, path);
   return {
     ok: true,
-    value: fleetAt({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }),
+    value: createRuns({ io: { exec: direct }, repository: parent, hasGit: false, places, halts: new Halts(places) }),
   };
 }
 
@@ -72,8 +72,8 @@ async function openRepository(cwd: string): Promise<Outcome<Fleet>> {
     const restored = await (await import('../backup/restore.ts')).finishRestore(top);
     if (!restored.ok) return restored;
   }
-  const places = placesOf(top);
-  return { ok: true, value: fleetAt({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
+  const places = repositoryPlaces(top);
+  return { ok: true, value: createRuns({ io, repository: top, hasGit: true, places, halts: new Halts(places) }) };
 }
 
 const sites = new WeakMap<Fleet, Site>();
@@ -81,12 +81,12 @@ const sites = new WeakMap<Fleet, Site>();
 /** Returns a view of the same directory whose halt orders name the person for whom a server signs. */
 export function actingFor(fleet: Fleet, person: string): Fleet {
   const site = sites.get(fleet);
-  return site === undefined ? fleet : fleetAt({ ...site, halts: new Halts(site.places, person) });
+  return site === undefined ? fleet : createRuns({ ...site, halts: new Halts(site.places, person) });
 }
 
 /** Returns a view of the same repository in which runs use `memory` instead of the repository's own memory. */
 export function usingMemory(runs: Fleet, memory: AgentMemory): Fleet {
-  return fleetAt({ ...sites.get(runs)!, memory });
+  return createRuns({ ...sites.get(runs)!, memory });
 }
 
 /** Records sent notifications in the run's ledger. Returns a warning if that failed. */
@@ -94,7 +94,7 @@ export function recordNotifications(runs: Fleet, run: string, sent: Parameters<t
   return recordSent(sites.get(runs)!, run, sent);
 }
 
-function fleetAt(site: Site): Fleet {
+function createRuns(site: Site): Fleet {
   const { repository, places, halts } = site;
   // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
   const starting = () => import('./run-start.ts');
@@ -114,10 +114,10 @@ function fleetAt(site: Site): Fleet {
     reply: async (run, task, text, options = {}) => (await starting()).reply(site, run, task, text, options),
     merge: async (run, commit, options = {}) => (await starting()).merge(site, run, commit, options),
     open: async (run, task) =>
-      (await import('../../features/run/delivery/reply-to-task.ts')).openTask({ ...site, ...siteOfRun(site, run) }, task),
-    addTasks: async (run, file, options = {}) => (await editing()).addTasks(siteOfRun(site, run), run, file, options),
-    addTask: async (run, task, options = {}) => (await editing()).addTask(siteOfRun(site, run), run, task, options),
-    cancelTask: async (run, task, options = {}) => (await editing()).cancelTask(siteOfRun(site, run), run, task, options),
+      (await import('../../features/run/delivery/reply-to-task.ts')).openTask({ ...site, ...runAccess(site, run) }, task),
+    addTasks: async (run, file, options = {}) => (await editing()).addTasks(runAccess(site, run), run, file, options),
+    addTask: async (run, task, options = {}) => (await editing()).addTask(runAccess(site, run), run, task, options),
+    cancelTask: async (run, task, options = {}) => (await editing()).cancelTask(runAccess(site, run), run, task, options),
 
     list: () => listRuns(site),
     read: (run) => readRun(site, run),

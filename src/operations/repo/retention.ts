@@ -5,7 +5,7 @@ import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
-import { emptyClaim } from '../../features/run/adapters/repository/claims.ts';
+import { emptyRunClaimTime } from '../../features/run/adapters/repository/claims.ts';
 import { unlandedCommits } from '../../features/run/adapters/repository/landed.ts';
 import { removeRun } from '../../features/run/adapters/repository/remove.ts';
 import { readCaller } from '../../features/run/caller.ts';
@@ -25,7 +25,7 @@ import {
   listRuns,
   unknownRun,
   liveProblem,
-  HOST_ANSWERS_MS,
+  HOST_TIMEOUT_MS,
 } from './run-records.ts';
 
 const START_MS_MAX = 10 * 60_000; // a run writes its first record about a second after it gets its number
@@ -63,7 +63,7 @@ export async function dropRun(
 
 /** Fails for a live run and, without `force`, for one whose work would be lost. */
 async function checkDroppable(site: Site, run: string, force: boolean): Promise<Outcome<null>> {
-  const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_ANSWERS_MS);
+  const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_TIMEOUT_MS);
   if (reply.kind === 'answer' || reply.kind === 'no-answer')
     return liveProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
   if (!(await isKnownRun(site, run))) return unknownRun(run);
@@ -125,6 +125,6 @@ async function neverStarted(site: Site, { run, phase }: RunRow): Promise<boolean
   if (phase !== 'unreadable') return false;
   const stored = await storedRun(site, run);
   if (stored.ok || stored.problem.kind === 'missing') return false; // unreadable records are kept
-  const claimedAt = await emptyClaim(site.io, site.repository, run);
+  const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
   return claimedAt !== null && claimedAt < Date.now() - START_MS_MAX;
 }

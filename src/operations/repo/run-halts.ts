@@ -1,12 +1,12 @@
 /** Orders a halt, and reports when its scope matches nothing in this state directory. */
 import { withAncestors } from '../../core/protocol/halt-order.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { HaltReport, HaltRequest } from '../../platform/halt/types.ts';
 import { haltScopes } from '../../features/run/halt-scopes.ts';
-import { type Site, storedRun, isKnownRun, otherWorkingTrees, agentsOf } from './run-records.ts';
+import { type Site, storedRun, isKnownRun, otherWorkingTrees, allRunAgents } from './run-records.ts';
 
 export async function orderHalt(site: Site, request: HaltRequest): Promise<Outcome<HaltReport>> {
   const run = /^run\/(.*)/.exec(request.scope)?.[1];
@@ -19,7 +19,7 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
   const report = unknown === null ? ordered.value : { ...ordered.value, unknown };
   if (report.answers.length > 0) return { ok: true, value: report };
   const others = await otherWorkingTrees(site).catch(() => []);
-  return { ok: true, value: { ...report, elsewhere: others.filter((top) => new Halts(placesOf(top)).isBusy()) } };
+  return { ok: true, value: { ...report, elsewhere: others.filter((top) => new Halts(repositoryPlaces(top)).isBusy()) } };
 }
 
 /**
@@ -28,7 +28,7 @@ export async function orderHalt(site: Site, request: HaltRequest): Promise<Outco
  */
 async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltReport): Promise<readonly string[] | null> {
   if (/^(?:global|run\/.*)$/.test(scope) || answers.some(({ stopped }) => stopped.length > 0)) return null;
-  if (site.halts.scopesOfFollowers(halt).includes(scope)) return null;
+  if (site.halts.followerScopes(halt).includes(scope)) return null;
   const known = new Set<string>();
   for (const { who, scopes, activityScopes = [] } of site.halts.running()) {
     for (const one of [...scopes, ...activityScopes]) known.add(one);
@@ -40,10 +40,10 @@ async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltR
     const stored = await storedRun(site, run);
     if (!stored.ok || scope.startsWith('room/')) return null;
     const { spec } = stored.value.view.run;
-    const ofRun = haltScopes(spec, agentsOf(spec));
+    const runScopes = haltScopes(spec, allRunAgents(spec));
     // Sub-agents get their names only when they start, so a parent's match counts.
-    if (withAncestors([scope]).some((one) => ofRun.includes(one))) return null;
-    for (const one of ofRun) known.add(one);
+    if (withAncestors([scope]).some((one) => runScopes.includes(one))) return null;
+    for (const one of runScopes) known.add(one);
   }
   if (known.has(scope)) return null;
   const { listHosts } = await import('../../platform/home-hosts.ts');

@@ -6,7 +6,7 @@ import { Halts } from '../../platform/halt/halts.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { readCaller } from '../../features/run/caller.ts';
 import type { RunView } from '../../features/run/types.ts';
@@ -24,7 +24,7 @@ export interface RunSnapshot {
   readonly runId: string | undefined;
 }
 
-interface Kept<T> {
+interface Cached<T> {
   readonly stamp: string | null;
   readonly value: T;
 }
@@ -35,11 +35,11 @@ interface Kept<T> {
 export class RunReader<T> {
   readonly #site: Site;
   readonly #digest: (run: string, found: Outcome<RunSnapshot>) => T;
-  readonly #digests = new Map<string, Kept<T>>();
-  readonly #views = new Map<string, Kept<Outcome<RunSnapshot>>>();
+  readonly #digests = new Map<string, Cached<T>>();
+  readonly #views = new Map<string, Cached<Outcome<RunSnapshot>>>();
 
   constructor(repository: string, digest: (run: string, found: Outcome<RunSnapshot>) => T) {
-    const places = placesOf(repository);
+    const places = repositoryPlaces(repository);
     this.#site = { io: { exec: direct }, repository, hasGit: true, places, halts: new Halts(places) };
     this.#digest = digest;
   }
@@ -57,8 +57,8 @@ export class RunReader<T> {
 
   async read(run: string): Promise<Outcome<RunSnapshot>> {
     const stamp = this.#stamp(run);
-    const kept = this.#views.get(run);
-    if (stamp !== null && kept?.stamp === stamp) return kept.value;
+    const cached = this.#views.get(run);
+    if (stamp !== null && cached?.stamp === stamp) return cached.value;
     const stored = await storedRun(this.#site, run);
     if (!stored.ok) return stored;
     const { view, reading } = stored.value;
@@ -78,10 +78,10 @@ export class RunReader<T> {
     for (const run of runs) {
       await nextTurn();
       const stamp = this.#stamp(run);
-      let kept = this.#digests.get(run);
-      if (stamp === null || kept?.stamp !== stamp) kept = { stamp, value: this.#digest(run, await this.read(run)) };
-      this.#digests.set(run, kept);
-      found.push(kept.value);
+      let cached = this.#digests.get(run);
+      if (stamp === null || cached?.stamp !== stamp) cached = { stamp, value: this.#digest(run, await this.read(run)) };
+      this.#digests.set(run, cached);
+      found.push(cached.value);
     }
     return found;
   }

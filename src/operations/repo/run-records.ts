@@ -7,18 +7,18 @@ import { NewerStoreError, StoreError } from '../../core/ports/store.ts';
 import type { Places, StoreReading } from '../../runtime/embedded/index.ts';
 import type { GitIo } from '../../features/run/adapters/index.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
-import { claimedRuns, emptyClaim, workingTrees } from '../../features/run/adapters/repository/claims.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
+import { claimedRuns, emptyRunClaimTime, workingTrees } from '../../features/run/adapters/repository/claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewOf } from '../../features/run/projection.ts';
-import { sizeOf } from '../../features/run/disk-space.ts';
+import { viewFromRecords } from '../../features/run/projection.ts';
+import { directorySize } from '../../features/run/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
-import { gaugesOf } from '../../features/run/gauges.ts';
+import { runGauges } from '../../features/run/gauges.ts';
 
 /** The repository that the run operations work on, with its paths (`places`) and its halts. */
 export interface Site {
@@ -38,7 +38,7 @@ export interface StoredRun {
   readonly reading: StoreReading;
 }
 
-export const HOST_ANSWERS_MS = 3000;
+export const HOST_TIMEOUT_MS = 3000;
 const STARTING_MS = 30_000; // a younger run without a record is reported as starting, not as dead
 
 /** Lists the runs, newest first. */
@@ -73,7 +73,7 @@ export async function listRuns(site: Site, isListed: (run: string) => boolean = 
 
 export async function readRun(site: Site, run: string): Promise<Outcome<RunReading>> {
   const disk = await diskUsage(site, run);
-  const reply = await callHost(site.places.hostFile(run), { verb: 'status' }, HOST_ANSWERS_MS);
+  const reply = await callHost(site.places.hostFile(run), { verb: 'status' }, HOST_TIMEOUT_MS);
   if (reply.kind === 'answer' && reply.answer.ok && reply.answer.view !== null) {
     const { view, asOf, processes } = reply.answer as unknown as { view: RunView; asOf: number; processes: LiveProcess[] };
     return { ok: true, value: { view, state: 'live', asOf, processes, disk } };
@@ -87,14 +87,14 @@ export async function readRun(site: Site, run: string): Promise<Outcome<RunReadi
 }
 
 export async function runMetrics(site: Site, run: string): Promise<Outcome<string>> {
-  const reply = await callHost(site.places.hostFile(run), { verb: 'metrics' }, HOST_ANSWERS_MS);
+  const reply = await callHost(site.places.hostFile(run), { verb: 'metrics' }, HOST_TIMEOUT_MS);
   if (reply.kind === 'answer' && reply.answer.ok) return { ok: true, value: (reply.answer as unknown as { text: string }).text };
   const stored = await storedRun(site, run);
   if (!stored.ok) return stored;
-  const { exposition, Metrics } = await import('../../runtime/embedded/metrics.ts');
+  const { formatPrometheus, Metrics } = await import('../../runtime/embedded/metrics.ts');
   const metrics = new Metrics();
-  metrics.gauges(() => gaugesOf(stored.value.view));
-  return { ok: true, value: exposition(metrics.read()) };
+  metrics.gauges(() => runGauges(stored.value.view));
+  return { ok: true, value: formatPrometheus(metrics.read()) };
 }
 
 export async function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
@@ -126,7 +126,7 @@ export async function storedRun(site: Site, run: string): Promise<Outcome<Stored
   if ((await stat(path).catch(() => null)) === null) return missingRun(site, run);
   try {
     const reading = readStore(path);
-    const view = viewOf(reading.records);
+    const view = viewFromRecords(reading.records);
     if (view === null) return await notStarted(site, run);
     return { ok: true, value: { view, reading } };
   } catch (error) {
@@ -140,7 +140,7 @@ export async function storedRun(site: Site, run: string): Promise<Outcome<Stored
 }
 
 /** What a command needs in order to reach one run. */
-export function siteOfRun(site: Site, run: string): Omit<ReviewSite, 'open'> {
+export function runAccess(site: Site, run: string): Omit<ReviewSite, 'open'> {
   const read: ReviewSite['read'] = async () => {
     const stored = await storedRun(site, run);
     return stored.ok ? { ok: true, value: { view: stored.value.view, live: stored.value.reading.owner !== null } } : stored;
@@ -166,7 +166,7 @@ export async function missingRun(site: Site, run: string): Promise<{ readonly ok
 
 /** The run has a number but no record: it is starting now, or was killed while starting. */
 async function notStarted(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
-  const claimedAt = await emptyClaim(site.io, site.repository, run);
+  const claimedAt = await emptyRunClaimTime(site.io, site.repository, run);
   if (claimedAt !== null && claimedAt > Date.now() - STARTING_MS)
     return refuse('refused', `run ${run} is still starting and has no record yet`, [], `skein status ${run}`);
   return refuse(
@@ -187,7 +187,7 @@ async function claimedHere(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];
   const others = await otherWorkingTrees(site);
   const claimed = await claimedRuns(site.io, site.repository);
-  return claimed.filter((run) => others.every((top) => !existsSync(placesOf(top).runDirectory(run))));
+  return claimed.filter((run) => others.every((top) => !existsSync(repositoryPlaces(top).runDirectory(run))));
 }
 
 export async function diskUsage(site: Site, run: string): Promise<RunReading['disk']> {
@@ -195,10 +195,10 @@ export async function diskUsage(site: Site, run: string): Promise<RunReading['di
     (fs) => fs.bavail * fs.bsize,
     () => null,
   );
-  return { usedBytes: await sizeOf(site.places.workspaces(run)), freeBytes: free };
+  return { usedBytes: await directorySize(site.places.workspaces(run)), freeBytes: free };
 }
 
-export function agentsOf({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 'reviewer'>): readonly work.AgentSpec[] {
+export function allRunAgents({ agents, reviewer }: Pick<work.RunSpec, 'agents' | 'reviewer'>): readonly work.AgentSpec[] {
   return reviewer === undefined ? agents : [...agents, reviewer];
 }
 

@@ -2,18 +2,18 @@
 import type { work } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../features/run/adapters/repository/open.ts';
-import { changedAllowances, NOTHING_SAID, raisedLimits } from '../../platform/default-limits.ts';
+import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
 import type { LiveOptions } from '../../features/run/live.ts';
 import type { Machines } from '../../features/run/remote/remote-workers.ts';
-import { isFree, type MoneyOfDay, shareOfDay, spentBy } from '../../features/run/daily-budget.ts';
+import { isFree, type DailyBudgetStore, reserveDailyBudget, spentBy } from '../../features/run/daily-budget.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
 import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
-import { standingsOf, withReputations } from '../../features/run/reputation/reputation.ts';
-import { roomOnDisk } from '../../features/run/disk-space.ts';
+import { loadStandings, withReputations } from '../../features/run/reputation/reputation.ts';
+import { diskSpaceProblem } from '../../features/run/disk-space.ts';
 import type { Outcome, RaisedLimit } from '../../platform/types.ts';
 import type {
   LiveRun,
@@ -30,7 +30,7 @@ import type {
   RunView,
   StartOptions,
 } from '../../features/run/types.ts';
-import { type Site, siteOfRun, storedRun, runsWithStore, agentsOf, liveProblem } from './run-records.ts';
+import { type Site, runAccess, storedRun, runsWithStore, allRunAgents, liveProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
 
 // Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
@@ -49,28 +49,28 @@ export async function startRun(
   prepared: Prepared,
   { record = false, listen = null, caller }: StartOptions = {},
 ): Promise<Outcome<LiveRun>> {
-  const problem = (await site.halts.refusal(prepared.spec.scopes ?? [])) ?? (await roomOnDisk(site.repository));
+  const problem = (await site.halts.refusal(prepared.spec.scopes ?? [])) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
-  const others = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
-  if (!others.ok) return others;
+  const remoteMachines = await openMachines(prepared.machines ?? [], prepared.spec.sandbox);
+  if (!remoteMachines.ok) return remoteMachines;
   await pruneRuns(site, { keep: RUNS_KEPT, days: DAYS_KEPT, dryRun: false });
   const agents = await withReputations(site, prepared.spec.agents);
   const run = await allocateRun(site.io, site.repository, prepared.spec.base);
   if (caller !== undefined) writeCaller(site.places, run, caller);
   await ensureBranch(site.io, site.repository, run, prepared.spec.base);
-  const { policyOnRecord } = await import('../../platform/policy/policy.ts');
-  const policy = policyOnRecord(site.repository);
+  const { activePolicyReference } = await import('../../platform/policy/policy.ts');
+  const policy = activePolicyReference(site.repository);
   const branch = `refs/heads/skein/${run}`;
   const limits = await withinDailyBudget(site, run, prepared.spec, 0, prepared.costDayMax);
   if (!limits.ok) {
-    await others.value?.close();
+    await remoteMachines.value?.close();
     await dropRun(site, run, { force: false });
     return limits;
   }
   const spec: work.RunSpec = {
     ...prepared.spec,
     agents,
-    limits: withRemoteSlots(limits.value, others.value),
+    limits: withRemoteSlots(limits.value, remoteMachines.value),
     run,
     branch,
     ...(policy === null ? {} : { policy }),
@@ -81,13 +81,13 @@ export async function startRun(
     beginning: { kind: 'start', spec },
     passEnv: spec.passEnv,
     access: spec.access,
-    agents: agentsOf(spec),
+    agents: allRunAgents(spec),
     limits: spec.limits,
     used: {},
     scopes: spec.scopes ?? [],
     record,
     listen,
-    machines: others.value,
+    machines: remoteMachines.value,
   });
   if (!live.ok) await dropRun(site, run, { force: false }); // the run has no work yet
   // Adds earlier runs to memory. After a failure the next run, or `skein memory`, tries again.
@@ -107,7 +107,7 @@ export async function resumeRun(
   const { view, reading } = stored.value;
   if (reading.owner !== null) return liveProblem(run, reading.owner);
   const problem =
-    (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ?? (await roomOnDisk(site.repository));
+    (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
   const { limits: before, passEnv } = view.run.spec;
   const limits = changedLimits(before, changed);
@@ -115,18 +115,18 @@ export async function resumeRun(
   if (refused !== null) return { ok: false, problem: refused };
   const within = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
   if (!within.ok) return within;
-  const standings = await standingsOf(site, view.run.spec.agents, view);
-  const others = await openMachines(machines, view.run.spec.sandbox);
-  if (!others.ok) return others;
-  const { policyOnRecord } = await import('../../platform/policy/policy.ts');
-  const policy = policyOnRecord(site.repository);
-  const now = withRemoteSlots(within.value, others.value);
+  const standings = await loadStandings(site, view.run.spec.agents, view);
+  const remoteMachines = await openMachines(machines, view.run.spec.sandbox);
+  if (!remoteMachines.ok) return remoteMachines;
+  const { activePolicyReference } = await import('../../platform/policy/policy.ts');
+  const policy = activePolicyReference(site.repository);
+  const sessionLimits = withRemoteSlots(within.value, remoteMachines.value);
   return openRun(site, {
     repository: site.repository,
     run,
     beginning: {
       kind: 'resume',
-      limits: now,
+      limits: sessionLimits,
       standings,
       ...(message === undefined ? {} : { reply: message }),
       ...(policy === null ? {} : { policy }),
@@ -134,9 +134,9 @@ export async function resumeRun(
     },
     passEnv,
     access: view.run.spec.access,
-    agents: agentsOf(view.run.spec),
-    limits: now,
-    machines: others.value,
+    agents: allRunAgents(view.run.spec),
+    limits: sessionLimits,
+    machines: remoteMachines.value,
     used: view.run.used ?? {},
     listen,
     scopes: view.run.spec.scopes ?? [],
@@ -146,7 +146,7 @@ export async function resumeRun(
 export async function decideReview(site: Site, run: string, decision: ReviewDecision): Promise<Outcome<RunView>> {
   const { reviewRun } = await import('../../features/run/delivery/review-run.ts');
   const open: ReviewSite['open'] = (view, review) => reopenRun(site, view, { kind: 'review', review });
-  return reviewRun({ ...siteOfRun(site, run), open }, run, decision);
+  return reviewRun({ ...runAccess(site, run), open }, run, decision);
 }
 
 export async function reply(
@@ -160,7 +160,7 @@ export async function reply(
   const { costMax = null, costDayMax = null } = options;
   const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
   const resume = (message: work.Reply): Promise<Outcome<LiveRun>> => resumeRun(site, run, limits, {}, message);
-  return replyToTask({ ...site, ...siteOfRun(site, run), resume }, run, task, text, options);
+  return replyToTask({ ...site, ...runAccess(site, run), resume }, run, task, text, options);
 }
 
 export async function merge(site: Site, run: string, commit: string, options: MergeOptions): Promise<Outcome<Merged>> {
@@ -169,13 +169,13 @@ export async function merge(site: Site, run: string, commit: string, options: Me
 }
 
 export async function resolver(site: Site, run: string, options: ResolveOptions): Promise<Resolver> {
-  const { resolverOf } = await import('../../features/run/delivery/resolve-conflicts.ts');
-  return resolverOf(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
+  const { createConflictResolver } = await import('../../features/run/delivery/resolve-conflicts.ts');
+  return createConflictResolver(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
 }
 
 function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null }: MergeOptions): ReplySite {
   const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
-  return { ...site, ...siteOfRun(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
+  return { ...site, ...runAccess(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
 }
 
 /** Opens a run that has ended, under its own limits, without starting an agent. */
@@ -183,9 +183,9 @@ export async function reopenRun(site: Site, view: RunView, beginning: LiveOption
   const { repository } = site;
   const { spec, used = {} } = view.run;
   const { run, passEnv, access, limits, scopes = [] } = spec;
-  const problem = (await site.halts.refusal([`run/${run}`, ...scopes])) ?? (await roomOnDisk(repository));
+  const problem = (await site.halts.refusal([`run/${run}`, ...scopes])) ?? (await diskSpaceProblem(repository));
   if (problem !== null) return { ok: false, problem };
-  return openRun(site, { repository, run, beginning, passEnv, access, agents: agentsOf(spec), limits, used, scopes });
+  return openRun(site, { repository, run, beginning, passEnv, access, agents: allRunAgents(spec), limits, used, scopes });
 }
 
 export async function limitsRaisedBy(site: Site, run: string, changed: ResumeLimits): Promise<Outcome<readonly RaisedLimit[]>> {
@@ -196,10 +196,10 @@ export async function limitsRaisedBy(site: Site, run: string, changed: ResumeLim
 }
 
 async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRun>> {
-  const { openLive, RunIsLive } = await import('../../features/run/live.ts');
+  const { openLiveRun, RunIsLive } = await import('../../features/run/live.ts');
   const { CannotStart } = await import('../../platform/open-host.ts');
   try {
-    return { ok: true, value: await openLive({ ...options, memory: site.memory }) };
+    return { ok: true, value: await openLiveRun({ ...options, memory: site.memory }) };
   } catch (error) {
     await options.machines?.close();
     if (error instanceof RunIsLive || (error instanceof StoreError && error.code === 'busy')) {
@@ -234,9 +234,9 @@ export async function withinDailyBudget(
   spent: number,
   max: number | null | undefined,
 ): Promise<Outcome<work.Limits>> {
-  const agents = agentsOf(spec);
+  const agents = allRunAgents(spec);
   if (max === null || max === undefined || isFree(agents)) return { ok: true, value: limits };
-  const runs = async (): Promise<Awaited<ReturnType<MoneyOfDay['runs']>>> => {
+  const runs = async (): Promise<Awaited<ReturnType<DailyBudgetStore['runs']>>> => {
     const stored = await Promise.all(
       (await runsWithStore(site)).map(async (each) => [each, await storedRun(site, each)] as const),
     );
@@ -246,7 +246,7 @@ export async function withinDailyBudget(
   };
   const amount = limits.costMax === null ? null : Math.max(0, limits.costMax - spent);
   const least = Math.min(...agents.map(({ attemptPrice }) => attemptPrice ?? 0));
-  const share = await shareOfDay({ path: site.places.money, runs }, { run, amount, least }, max);
+  const share = await reserveDailyBudget({ path: site.places.money, runs }, { run, amount, least }, max);
   return share.ok ? { ok: true, value: { ...limits, costMax: spent + share.value } } : share;
 }
 
@@ -259,17 +259,17 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
     attemptsMax: changed.attemptsMax ?? before.attemptsMax,
     wallTime: changed.wallTimeMs ?? before.wallTime,
     costMax,
-    ...changedAllowances(before, changed.allowances ?? NOTHING_SAID, costMax),
+    ...mergeAllowances(before, changed.allowances ?? NO_ALLOWANCES, costMax),
   };
 }
 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
-  const [{ Machines: Others }, { VERSION }] = await Promise.all([
+  const [{ Machines: RemoteMachines }, { VERSION }] = await Promise.all([
     import('../../features/run/remote/remote-workers.ts'),
     import('../../features/run/adapters/sandbox-paths.ts'),
   ]);
-  return Others.open(names, { version: VERSION, sandbox });
+  return RemoteMachines.open(names, { version: VERSION, sandbox });
 }
 
 function withRemoteSlots(limits: work.Limits, machines: Machines | null): work.Limits {

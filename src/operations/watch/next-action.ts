@@ -45,38 +45,38 @@ export type Action =
 const TITLE_CHARS_MAX = 200;
 const SEPARATOR = '\n\n';
 
-export function nextAction(state: TicketState, seen: Observation, rules: Rules): Action {
+export function nextAction(state: TicketState, observation: Observation, rules: Rules): Action {
   const { verdict, handled } = state;
-  const { pull } = seen;
-  const fresh = seen.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
+  const { pull } = observation;
+  const unhandled = observation.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
   if (state.round !== null) return wait({ state: 'working' });
-  const given = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
-  const missed = seen.withheld.filter(({ id }) => !given.includes(id));
+  const handledIds = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
+  const missed = observation.withheld.filter(({ id }) => !handledIds.includes(id));
   // Before the first round, a withheld description (`at` is null) is reported by the ticket's status instead.
-  const withheld = missed.find((one) => !given.includes(reportId(one)) && (one.at !== null || state.task !== null));
+  const withheld = missed.find((one) => !handledIds.includes(reportId(one)) && (one.at !== null || state.task !== null));
   if (withheld !== undefined) return { is: 'report', withheld, handles: { remarks: [reportId(withheld)] } };
-  const retries = fresh.filter(({ command }) => command === 'retry');
-  if (retries.length > 0) return { is: 'retry', handles: { remarks: idsOf(retries), failedHead: null, conflictHead: null } };
+  const retries = unhandled.filter(({ command }) => command === 'retry');
+  if (retries.length > 0) return { is: 'retry', handles: { remarks: remarkIds(retries), failedHead: null, conflictHead: null } };
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
   if (pull?.state === 'closed') return wait({ state: 'declined' });
-  if (state.task === null) return firstRound(seen, fresh);
-  if (verdict === null || state.isInterrupted) return fromPeople(state, seen, fresh) ?? { is: 'round', handles: {} };
+  if (state.task === null) return firstRound(observation, unhandled);
+  if (verdict === null || state.isInterrupted) return roundForComments(state, observation, unhandled) ?? { is: 'round', handles: {} };
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   // Publish new work first, and discard earlier approvals: an approval counts only for what was published before it.
   if (rules.hasForge && verdict.commit !== null && content !== state.published)
-    return { is: 'publish', content, handles: { remarks: idsOf(fresh.filter(isApproval)) } };
+    return { is: 'publish', content, handles: { remarks: remarkIds(unhandled.filter(isApproval)) } };
 
   const { heldChange } = verdict;
-  const approval = fresh.find(({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true);
+  const approval = unhandled.find(({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true);
   if (approval !== undefined)
     return { is: 'round', approve: { by: approval.by, change: heldChange! }, handles: { remarks: [approval.id] } };
-  if (seen.runVersion !== null && seen.runVersion !== verdict.version && seen.runVersion !== handled.runVersion)
-    return { is: 'round', handles: { runVersion: seen.runVersion } };
+  if (observation.runVersion !== null && observation.runVersion !== verdict.version && observation.runVersion !== handled.runVersion)
+    return { is: 'round', handles: { runVersion: observation.runVersion } };
   if (pull !== null && !state.heads.includes(pull.head) && pull.head !== handled.pushedHead)
     return { is: 'round', handles: { pushedHead: pull.head } };
 
-  const feedback = fromPeople(state, seen, fresh) ?? fromForge(state, seen, verdict);
+  const feedback = roundForComments(state, observation, unhandled) ?? roundForPullRequest(state, observation, verdict);
   if (feedback?.is === 'round' && pull !== null)
     return state.feedbackRounds < rules.rounds
       ? { ...feedback, isFeedback: true }
@@ -85,16 +85,16 @@ export function nextAction(state: TicketState, seen: Observation, rules: Rules):
   if (state.isRetried && verdict.state === 'not-done')
     return { is: 'round', reply: { text: 'Try again.', by: 'skein' }, handles: {} };
 
-  const obstacle = rules.merge === false ? '' : mergeObstacle(seen, fresh, missed, verdict, rules);
+  const obstacle = rules.merge === false ? '' : mergeObstacle(observation, unhandled, missed, verdict, rules);
   if (obstacle === null) return { is: 'merge', head: pull!.head };
   if (verdict.state === 'landed') return wait({ state: 'in-review', obstacle });
   return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
 }
 
 /** Starts the task. If an untrusted author wrote the ticket, the comments of trusted people are the whole task. */
-function firstRound({ description, blockers, withheld }: Observation, fresh: readonly Remark[]): Action {
+function firstRound({ description, blockers, withheld }: Observation, unhandled: readonly Remark[]): Action {
   if (blockers.length > 0) return wait({ state: 'blocked', blockers });
-  const remarks = fresh.filter(isMessage);
+  const remarks = unhandled.filter(isMessage);
   const title =
     description?.title ??
     remarks[0]?.text
@@ -112,24 +112,24 @@ function firstRound({ description, blockers, withheld }: Observation, fresh: rea
   return {
     is: 'round',
     task: { title, text },
-    handles: { remarks: idsOf(remarks), ...(description === null ? {} : { description }) },
+    handles: { remarks: remarkIds(remarks), ...(description === null ? {} : { description }) },
   };
 }
 
 /** A round with as many new comments and edits as fit into one reply. The rest follow in the next round. */
-function fromPeople({ handled }: TicketState, { description }: Observation, fresh: readonly Remark[]): Action | null {
+function roundForComments({ handled }: TicketState, { description }: Observation, unhandled: readonly Remark[]): Action | null {
   const isEdited =
     description !== null && (description.title !== handled.description?.title || description.text !== handled.description.text);
   const messages: { readonly text: string; readonly by: string; readonly handles: Handled }[] = [
     ...(isEdited ? [{ text: editText(description), by: description.by, handles: { description } }] : []),
-    ...fresh.filter(isMessage).map((one) => ({ text: remarkText(one), by: one.by, handles: { remarks: [one.id] } })),
+    ...unhandled.filter(isMessage).map((one) => ({ text: remarkText(one), by: one.by, handles: { remarks: [one.id] } })),
   ];
   const [first] = messages;
   if (first === undefined) return null;
   if (first.text.length > work.REPLY_CHARS_MAX)
     return { is: 'refuse', handles: first.handles, by: first.by, chars: first.text.length };
-  let room = work.REPLY_CHARS_MAX + SEPARATOR.length;
-  const taken = messages.filter(({ text }) => (room -= text.length + SEPARATOR.length) >= 0);
+  let charsLeft = work.REPLY_CHARS_MAX + SEPARATOR.length;
+  const taken = messages.filter(({ text }) => (charsLeft -= text.length + SEPARATOR.length) >= 0);
   return {
     is: 'round',
     reply: { text: taken.map(({ text }) => text).join(SEPARATOR), by: first.by },
@@ -138,7 +138,7 @@ function fromPeople({ handled }: TicketState, { description }: Observation, fres
 }
 
 /** A round that resolves a merge conflict or fixes failed CI checks, once for each head commit. */
-function fromForge({ handled }: TicketState, { pull }: Observation, verdict: CodingVerdict): Action | null {
+function roundForPullRequest({ handled }: TicketState, { pull }: Observation, verdict: CodingVerdict): Action | null {
   // Skip a held change, which a reply would withdraw, and a task that is not done, which waits for a person.
   if (pull === null || pull.head !== verdict.commit || verdict.state === 'held' || verdict.state === 'not-done') return null;
   if (pull.hasConflict === true && handled.conflictHead !== pull.head)
@@ -151,13 +151,13 @@ function fromForge({ handled }: TicketState, { pull }: Observation, verdict: Cod
 
 /** Returns what the merge is waiting for, or null if the pull request can be merged. */
 function mergeObstacle(
-  seen: Observation,
-  fresh: readonly Remark[],
+  observation: Observation,
+  unhandled: readonly Remark[],
   missed: readonly Withheld[],
   verdict: CodingVerdict,
   rules: Rules,
 ): string | null {
-  const { pull, blockers, remarks } = seen;
+  const { pull, blockers, remarks } = observation;
   if (pull === null || pull.head !== verdict.commit || pull.hasConflict === null) return 'the forge to examine the latest commit';
   if (verdict.state !== 'landed' && verdict.state !== 'needs-input') return 'the agent';
   if (pull.hasConflict) return 'a conflict to be resolved';
@@ -168,7 +168,7 @@ function mergeObstacle(
   const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
   const latest = [...new Map(decisions.map((one) => [one.by, one])).values()];
   if (!latest.every(isApproval)) return 'the approval of everyone who requested changes';
-  if (latest.some((one) => fresh.includes(one))) return null;
+  if (latest.some((one) => unhandled.includes(one))) return null;
   // Require a review if the agent only answered a comment, which may not settle it, or if someone else, possibly untrusted,
   // pushed to the branch.
   if (rules.merge === 'approved' || verdict.state !== 'landed' || verdict.hasPushes === true) return 'an approving review';
@@ -192,6 +192,6 @@ function isMessage(remark: Remark): boolean {
   return remark.text !== '' && !isApproval(remark);
 }
 
-function idsOf(remarks: readonly Remark[]): string[] {
+function remarkIds(remarks: readonly Remark[]): string[] {
   return remarks.map(({ id }) => id);
 }

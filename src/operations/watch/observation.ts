@@ -86,8 +86,8 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
     remarks: all.flatMap((one) => {
       // Editing a request for changes does not withdraw it.
-      if (isWithheld(one) && one.review === 'changes-requested') return remarksOf({ ...one, text: '' });
-      return isTrusted(one) ? remarksOf(one) : [];
+      if (isWithheld(one) && one.review === 'changes-requested') return parseRemarks({ ...one, text: '' });
+      return isTrusted(one) ? parseRemarks(one) : [];
     }),
     withheld,
     pull: read === null ? null : (pull as Observation['pull']),
@@ -105,12 +105,12 @@ export function taskKey(id: string): string {
   return `ticket-${safe}${safe === id ? '' : `-${sha256Hex(id).slice(0, 6)}`}`;
 }
 
-export function branchOf(id: string): string {
+export function ticketBranch(id: string): string {
   return `skein/${taskKey(id)}`;
 }
 
 /** Splits a comment into a remark for its `/skein` command, if it has one, and a remark for the remaining text. */
-function remarksOf({ authors, text, ...comment }: Comment): Remark[] {
+function parseRemarks({ authors, text, ...comment }: Comment): Remark[] {
   const by = authors[0]!;
   const [line, command, change] = COMMAND.exec(text) ?? [];
   const rest = { ...comment, by, text: text.slice(line?.length ?? 0).trim() };

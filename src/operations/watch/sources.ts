@@ -27,7 +27,7 @@ const EXAMPLE = 'add to skein.yaml, for example:  forge: github  and  watch: { p
 const TOKEN_CHARS_MIN = 16; // a shorter token could occur in another variable by chance
 
 /** Opens the sources. Throws `ProblemError` for invalid settings or a rejected token, but not for a service that is down. */
-export async function sourcesOf(
+export async function openWatchSources(
   { repository, home }: Runs,
   { forge: kind, watch = {} }: SkeinFile,
   env: Environment,
@@ -58,14 +58,14 @@ export async function sourcesOf(
 
   const git = async (...args: string[]): Promise<string> => (await asUser(repository, ['git', ...args])).stdout.toString().trim();
   const remotes = (await git('remote')).split('\n').filter((one) => one !== '');
-  const named = remotes.length === 1 ? remotes[0] : remotes.find((one) => one === 'origin');
-  if (kind !== undefined && named === undefined)
+  const remoteName = remotes.length === 1 ? remotes[0] : remotes.find((one) => one === 'origin');
+  if (kind !== undefined && remoteName === undefined)
     throw failure('missing', `${repository} has no remote "origin"`, 'git remote add origin URL');
-  const remoteUrl = named === undefined ? repository : await git('remote', 'get-url', '--', named);
+  const remoteUrl = remoteName === undefined ? repository : await git('remote', 'get-url', '--', remoteName);
   // Without a forge, nothing leaves the machine: the branches are local.
-  const remote = kind === undefined ? '.' : named!;
-  const usual = kind === undefined ? '' : await git('symbolic-ref', '--short', `refs/remotes/${remote}/HEAD`);
-  const base = watch.base ?? (usual.slice(remote.length + 1) || (await git('branch', '--show-current')));
+  const remote = kind === undefined ? '.' : remoteName!;
+  const remoteHead = kind === undefined ? '' : await git('symbolic-ref', '--short', `refs/remotes/${remote}/HEAD`);
+  const base = watch.base ?? (remoteHead.slice(remote.length + 1) || (await git('branch', '--show-current')));
   if (base === '') throw refused('no branch is checked out', 'name one with "watch.base"');
 
   const forge = kind === undefined ? undefined : await openForge({ kind, remoteUrl, env });
@@ -76,7 +76,7 @@ export async function sourcesOf(
       if (!(error instanceof ForgeError)) throw error;
       if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
     });
-  const done = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
+  const doneFile = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
   const path = remoteUrl
     .toLowerCase()
     .replace(/(\.git)?\/*$/, '')
@@ -84,7 +84,7 @@ export async function sourcesOf(
     .slice(-2)
     .join('/');
   return {
-    tickets: isFile ? taskFileTracker(resolve(repository, source), done) : (linear ?? forge!.tickets(label)),
+    tickets: isFile ? taskFileTracker(resolve(repository, source), doneFile) : (linear ?? forge!.tickets(label)),
     ...(forge === undefined ? {} : { forge }),
     people: isFile ? [...people, FILE_AUTHOR] : people,
     base,

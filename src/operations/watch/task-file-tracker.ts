@@ -26,7 +26,7 @@ export function taskFileTracker(path: string, doneFile: string): Tracker {
     const done = new Set((await readFile(doneFile, 'utf8').catch(orEmpty)).split('\n'));
     const open = read.ok ? read.value.list.filter(({ id }) => !done.has(id)) : [];
     const ids = new Set(open.map(({ id }) => id));
-    return new Map(open.map((task) => [task.id, ticketOf(task, path, ids)]));
+    return new Map(open.map((task) => [task.id, taskToTicket(task, path, ids)]));
   };
   const reload = async (): Promise<ReadonlyMap<string, Ticket>> => {
     const tickets = await load();
@@ -45,7 +45,7 @@ export function taskFileTracker(path: string, doneFile: string): Tracker {
   };
 }
 
-function ticketOf(task: work.TaskSpec, url: string, open: ReadonlySet<string>): TaskTicket {
+function taskToTicket(task: work.TaskSpec, url: string, open: ReadonlySet<string>): TaskTicket {
   const { id, title, text, needs, claims, checks, agent, allow, capabilities, directory, mends } = task;
   const given = Object.entries({ claims, checks, agent, allow, capabilities, directory, mends });
   return {

@@ -2,14 +2,14 @@
  * Brings one ticket of `skein watch` up to date: reads it, and carries out what `nextAction` decides. Each effect is a durable
  * step that is safe to repeat. A round is one call of the coding agent.
  */
-import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { RunningFleet } from '../../features/fleet/index.ts';
 import { type AgentContext, NonRetryableError, type Step } from '../../features/flow/index.ts';
 import { ForgeError } from '../../features/forges/index.ts';
 import type { CodingRequest } from '../coding/contract.ts';
-import { PATIENT, Remind, StatusChanged, Work } from './messages.ts';
+import { RETRY_FOREVER, Remind, StatusChanged, Work } from './messages.ts';
 import { type Action, nextAction, type RoundAction, type Rules } from './next-action.ts';
-import { branchOf, type Observation, observe, type Sources, taskKey } from './observation.ts';
+import { ticketBranch, type Observation, observe, type Sources, taskKey } from './observation.ts';
 import { NEW_TICKET, type TicketState, withHandled } from './ticket-state.ts';
 import * as text from './ticket-text.ts';
 
@@ -37,61 +37,61 @@ export class TicketTurn {
 
   /** Returns the state to store, or null if the ticket can be forgotten. */
   async run(): Promise<TicketState | null> {
-    let seen = await this.#observe();
-    this.#about = { title: seen.description?.title ?? this.#state.task?.title ?? '', url: seen.url ?? '' };
+    let observation = await this.#observe();
+    this.#about = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
     if (this.#state.mergedAt !== null) {
-      if (!seen.isActive) return null;
+      if (!observation.isActive) return null;
       if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS) return this.#state;
-      if (this.#state.failure !== null && !seen.remarks.some((one) => this.#isNewRetry(one))) return this.#state;
-      [this.#state, seen] = [NEW_TICKET, { ...seen, pull: null }];
+      if (this.#state.failure !== null && !observation.remarks.some((one) => this.#isNewRetry(one))) return this.#state;
+      [this.#state, observation] = [NEW_TICKET, { ...observation, pull: null }];
     }
-    if (seen.pull?.state === 'merged') return this.#finish();
-    if (!seen.isActive) return this.#stop(seen);
-    this.#change({ stoppedAt: null });
-    if (seen.pull?.hasConflict === false) this.#state = withHandled(this.#state, { conflictHead: null });
-    for (let now: Observation | null = seen; now !== null;)
-      now = await this.#act(nextAction(this.#state, now, this.#service), now);
+    if (observation.pull?.state === 'merged') return this.#finish();
+    if (!observation.isActive) return this.#stop(observation);
+    this.#update({ stoppedAt: null });
+    if (observation.pull?.hasConflict === false) this.#state = withHandled(this.#state, { conflictHead: null });
+    for (let now: Observation | null = observation; now !== null;)
+      now = await this.#perform(nextAction(this.#state, now, this.#service), now);
     return this.#state;
   }
 
   /** Performs an action. Returns the observation for the next decision, or null to end the turn. */
-  async #act(action: Action, seen: Observation): Promise<Observation | null> {
+  async #perform(action: Action, observation: Observation): Promise<Observation | null> {
     const { tracker, forge, base } = this.#service;
     if (action.is !== 'round' && 'handles' in action) this.#state = withHandled(this.#state, action.handles);
     switch (action.is) {
       case 'wait':
-        this.#change({ isRetried: false });
-        await this.#show(action.status);
+        this.#update({ isRetried: false });
+        await this.#publishStatus(action.status);
         return null;
       case 'round':
-        await this.#startRound(action, seen);
-        return seen;
+        await this.#startRound(action, observation);
+        return observation;
       case 'retry':
-        this.#change({ failure: null, feedbackRounds: 0, mergeRefusals: 0, isRetried: true });
-        return seen;
+        this.#update({ failure: null, feedbackRounds: 0, mergeRefusals: 0, isRetried: true });
+        return observation;
       case 'refuse': {
         const comment = text.refusalComment(action.by, action.chars);
         await this.#write('comment', () => tracker.comment(this.#id, `long-${shortHash(action.handles)}`, comment));
-        return seen;
+        return observation;
       }
       case 'report': {
         const comment = text.withheldComment(action.withheld);
         await this.#write('comment', () => tracker.comment(this.#id, `withheld-${shortHash(action.handles)}`, comment));
-        return seen;
+        return observation;
       }
       case 'publish': {
         const { task, verdict, handled } = this.#state;
         const title = handled.description?.title ?? task!.title;
-        const body = `${seen.reference}\n\n${verdict!.description}`.trim();
-        const draft = { branch: branchOf(this.#id), base, title, body, head: verdict!.commit! };
+        const body = `${observation.reference}\n\n${verdict!.description}`.trim();
+        const draft = { branch: ticketBranch(this.#id), base, title, body, head: verdict!.commit! };
         const known = this.#state.pull;
         const pull = await this.#write('publish', async () =>
           known !== null && (await forge!.read(known.number)).state !== 'open' ? null : forge!.publish(draft),
         );
         if (pull === null) return null; // the next poll finds it closed
-        if (pull instanceof Error) this.#change({ failure: pull.message });
-        else this.#change({ pull: { number: pull.number, url: pull.url }, published: action.content });
-        return pull instanceof Error ? seen : this.#observe();
+        if (pull instanceof Error) this.#update({ failure: pull.message });
+        else this.#update({ pull: { number: pull.number, url: pull.url }, published: action.content });
+        return pull instanceof Error ? observation : this.#observe();
       }
       case 'merge':
         await this.#merge(action.head);
@@ -101,25 +101,25 @@ export class TicketTurn {
 
   async #startRound(
     { task, handles, failed, reply, approve, update, isFeedback }: RoundAction,
-    seen: Observation,
+    observation: Observation,
   ): Promise<void> {
     const { forge } = this.#service;
-    this.#change({ task: task ?? this.#state.task, isRetried: false });
+    this.#update({ task: task ?? this.#state.task, isRetried: false });
     // The first round's inputs are part of the stored task, so they count as handled however the round ends.
     if (task !== undefined) this.#state = withHandled(this.#state, handles);
     const logs: (string | null)[] = [];
     for (const { name } of failed?.slice(0, text.CHECKS_REPORTED_MAX) ?? []) {
-      const log = await this.#write('read log', () => forge!.log(seen.pull!.head, name));
+      const log = await this.#write('read log', () => forge!.log(observation.pull!.head, name));
       logs.push(log instanceof Error ? null : log);
     }
     const message = failed === undefined ? reply : { text: text.failureText(failed, logs), by: 'CI' };
     const round = await this.#send({
-      ...(seen.attributes === undefined ? {} : { attributes: seen.attributes }),
+      ...(observation.attributes === undefined ? {} : { attributes: observation.attributes }),
       ...(message === undefined ? {} : { reply: message }),
       ...(approve === undefined ? {} : { approve }),
       ...(update === undefined ? {} : { update }),
     });
-    this.#change({
+    this.#update({
       round: { ...round, handles },
       work: round.message,
       feedbackRounds: this.#state.feedbackRounds + (isFeedback === true ? 1 : 0),
@@ -138,18 +138,18 @@ export class TicketTurn {
     if (outcome === null) return void (await this.#finish());
     const pause = MERGE_PAUSES_MS[mergeRefusals];
     if (pause !== undefined) this.#remind(pause);
-    this.#change({ mergeRefusals: mergeRefusals + 1 });
-    if (outcome !== '') await this.#show({ state: 'in-review', obstacle: '', refusal: messageOf(outcome) });
+    this.#update({ mergeRefusals: mergeRefusals + 1 });
+    if (outcome !== '') await this.#publishStatus({ state: 'in-review', obstacle: '', refusal: errorMessage(outcome) });
   }
 
   async #finish(): Promise<TicketState> {
     await this.#cancelRound();
-    await this.#show({ state: 'merged' });
+    await this.#publishStatus({ state: 'merged' });
     const closed = await this.#write('close ticket', () => this.#service.tracker.complete(this.#id));
     await this.#send({ forget: true, deleteBranch: true });
     // If closing failed, the ticket stays open. Record that, so that it is not taken for a new ticket.
     const failure = closed instanceof Error ? `it is merged, but the ticket could not be closed: ${closed.message}` : null;
-    if (failure !== null) await this.#show({ state: 'failed', error: failure });
+    if (failure !== null) await this.#publishStatus({ state: 'failed', error: failure });
     this.#state = { ...NEW_TICKET, handled: { remarks: this.#state.handled.remarks ?? [] }, mergedAt: this.#ctx.now, failure };
     return this.#remind(SETTLE_MS);
   }
@@ -157,14 +157,14 @@ export class TicketTurn {
   async #stop({ stranger }: Observation): Promise<TicketState | null> {
     const { task, stoppedAt, shown } = this.#state;
     if (task === null) {
-      if (stranger !== null) await this.#show({ state: 'ignored', account: stranger });
-      else if (shown !== '' && !shown.startsWith('ignored')) await this.#show({ state: 'stopped' });
+      if (stranger !== null) await this.#publishStatus({ state: 'ignored', account: stranger });
+      else if (shown !== '' && !shown.startsWith('ignored')) await this.#publishStatus({ state: 'stopped' });
       return stranger === null ? null : this.#state;
     }
     if (stoppedAt === null) {
       await this.#cancelRound();
-      await this.#show({ state: 'stopped' });
-      this.#change({ stoppedAt: this.#ctx.now });
+      await this.#publishStatus({ state: 'stopped' });
+      this.#update({ stoppedAt: this.#ctx.now });
       return this.#remind(KEEP_STOPPED_MS);
     }
     if (this.#ctx.now - stoppedAt < KEEP_STOPPED_MS) return this.#state;
@@ -175,39 +175,39 @@ export class TicketTurn {
   async #cancelRound(): Promise<void> {
     const { round } = this.#state;
     if (round !== null)
-      await this.#ctx.step('stop work', async () => (await this.#service.fleet()).cancel(round.message), PATIENT);
-    this.#change({ round: null, isInterrupted: round !== null || this.#state.isInterrupted });
+      await this.#ctx.step('stop work', async () => (await this.#service.fleet()).cancel(round.message), RETRY_FOREVER);
+    this.#update({ round: null, isInterrupted: round !== null || this.#state.isInterrupted });
   }
 
   #send(request: Partial<CodingRequest>): Promise<{ readonly message: string; readonly key: string }> {
-    const whole = { task: taskKey(this.#id), ...this.#state.task!, branch: branchOf(this.#id), ...request };
+    const fullRequest = { task: taskKey(this.#id), ...this.#state.task!, branch: ticketBranch(this.#id), ...request };
     const send = async ({ idempotencyKey: key }: Step): Promise<{ message: string; key: string }> => {
-      const { id } = await (await this.#service.fleet()).send(Work, { ticket: this.#id, key, request: whole }, key);
+      const { id } = await (await this.#service.fleet()).send(Work, { ticket: this.#id, key, request: fullRequest }, key);
       return { message: id, key };
     };
-    return this.#ctx.step(request.forget === true ? 'clean up' : 'start work', send, PATIENT);
+    return this.#ctx.step(request.forget === true ? 'clean up' : 'start work', send, RETRY_FOREVER);
   }
 
-  async #show(status: text.Status): Promise<void> {
+  async #publishStatus(status: text.Status): Promise<void> {
     const [id, state, { tracker }] = [this.#id, this.#state, this.#service];
-    const words = text.statusText(status, state, branchOf(id));
-    const comment = text.statusComment(words, state);
+    const statusParts = text.statusText(status, state, ticketBranch(id));
+    const comment = text.statusComment(statusParts, state);
     // The key includes the number of handled comments, so that a question that is repeated after a reply is posted again.
-    const key = `${status.state}-${shortHash([comment, words.detail, words.next === '' ? 0 : state.handled.remarks?.length])}`;
+    const key = `${status.state}-${shortHash([comment, statusParts.detail, statusParts.next === '' ? 0 : state.handled.remarks?.length])}`;
     if (key === state.shown) return;
-    this.#change({ shown: key, card: { ...this.#about, state: status.state, summary: words.summary, at: this.#ctx.now } });
+    this.#update({ shown: key, card: { ...this.#about, state: status.state, summary: statusParts.summary, at: this.#ctx.now } });
     const writes = status.state === 'ignored' ? [] : [{ key: 'status', markdown: comment }];
-    if (words.next !== '') writes.push({ key, markdown: text.requestComment(words) });
-    let { detail } = words;
+    if (statusParts.next !== '') writes.push({ key, markdown: text.requestComment(statusParts) });
+    let { detail } = statusParts;
     for (const one of writes) {
       const written = await this.#write('comment', () => tracker.comment(id, one.key, one.markdown));
-      if (written instanceof Error) detail = `${words.detail}\nThe ticket could not be updated: ${written.message}`.trim();
+      if (written instanceof Error) detail = `${statusParts.detail}\nThe ticket could not be updated: ${written.message}`.trim();
     }
     const [run, pullRequest] = [state.verdict?.run ?? null, state.pull?.url ?? null];
     this.#ctx.emit(StatusChanged, {
       ticket: id,
       state: status.state,
-      summary: words.summary,
+      summary: statusParts.summary,
       detail,
       run,
       work: state.work,
@@ -220,7 +220,7 @@ export class TicketTurn {
       observe(this.#service, this.#id, this.#state.pull?.number ?? null).catch((error: unknown) => {
         throw isRefusal(error) ? new NonRetryableError(error.message) : error;
       });
-    return this.#ctx.step('read', read, PATIENT);
+    return this.#ctx.step('read', read, RETRY_FOREVER);
   }
 
   /** Runs a forge call as a step. A refusal is returned instead of thrown, so that it does not undo the rest of the turn. */
@@ -229,7 +229,7 @@ export class TicketTurn {
       if (isRefusal(error)) return new Error(error.message);
       throw error;
     };
-    return this.#ctx.step(name, () => write().catch(refusal), PATIENT);
+    return this.#ctx.step(name, () => write().catch(refusal), RETRY_FOREVER);
   }
 
   #isNewRetry({ id, command }: Observation['remarks'][number]): boolean {
@@ -241,7 +241,7 @@ export class TicketTurn {
     return this.#state;
   }
 
-  #change(changes: Partial<TicketState>): void {
+  #update(changes: Partial<TicketState>): void {
     this.#state = { ...this.#state, ...changes };
   }
 }

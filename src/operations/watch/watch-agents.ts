@@ -2,13 +2,13 @@
  * The agents of `skein watch` besides its coding agent. `poll` detects changed tickets, `ticket` decides what to do for each,
  * `round` makes one call of the coding agent, and `reminder` wakes a ticket after a delay.
  */
-import { messageOf, sha256Hex } from '../../core/kernel/index.ts';
+import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Agent, AgentContext } from '../../features/flow/index.ts';
 import { agent } from '../../features/flow/open.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
-import { Changed, FROM_PERSON, PATIENT, Poll, Remind, StatusChanged, Work, Worked } from './messages.ts';
-import { branchOf, taskKey } from './observation.ts';
+import { Changed, FROM_PERSON, RETRY_FOREVER, Poll, Remind, StatusChanged, Work, Worked } from './messages.ts';
+import { ticketBranch, taskKey } from './observation.ts';
 import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
 import type { Service } from './ticket-turn.ts';
 
@@ -23,7 +23,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
   const state = { versions: [] as Versions };
   const poll = agent('poll', { offers: [Poll], outputs: [Changed], order: 'all', state }, async (_poll, ctx) => {
     const before = new Map(ctx.state.versions.map((one) => [one[0], one]));
-    const { changed, gone } = await ctx.step('compare', () => compare(service, before), PATIENT);
+    const { changed, gone } = await ctx.step('compare', () => compare(service, before), RETRY_FOREVER);
     for (const ticket of gone) if (before.delete(ticket)) ctx.emit(Changed, { ticket });
     for (const one of changed) {
       ctx.emit(Changed, { ticket: one[0], isLocal: before.get(one[0])?.[1] === one[1] });
@@ -59,10 +59,10 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
 
   const rounds = agent('round', { inputs: [Work], outputs: [Worked], ...UNBOUNDED }, async ({ ticket, key, request }, ctx) => {
     const cancelled = { ticket, key, error: 'the work was cancelled' };
-    ctx.onAbort('report', async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey), PATIENT);
+    ctx.onAbort('report', async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey), RETRY_FOREVER);
     const outcome = await ctx.call(coding, request).then(
       (verdict) => ({ verdict }),
-      (error: unknown) => ({ error: messageOf(error) }),
+      (error: unknown) => ({ error: errorMessage(error) }),
     );
     ctx.emit(Worked, { ticket, key, ...outcome });
   });
@@ -87,10 +87,10 @@ async function compare(
   before: ReadonlyMap<string, Versions[number]>,
 ): Promise<{ readonly changed: Versions; readonly gone: readonly string[] }> {
   const tickets = await tracker.versions();
-  const [pulls, runs] = [await forge?.versions(branchOf('')), await runVersions()];
+  const [pulls, runs] = [await forge?.versions(ticketBranch('')), await runVersions()];
   const settings = JSON.stringify([[...people], merge, rounds]);
   const changed = [...tickets].flatMap(([id, version]) => {
-    const remote = sha256Hex(`${settings} ${version} ${pulls?.get(branchOf(id))}`).slice(0, 16);
+    const remote = sha256Hex(`${settings} ${version} ${pulls?.get(ticketBranch(id))}`).slice(0, 16);
     const local = runs.get(taskKey(id)) ?? '';
     return before.get(id)?.[1] === remote && before.get(id)?.[2] === local ? [] : [[id, remote, local] as const];
   });

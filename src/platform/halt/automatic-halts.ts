@@ -25,27 +25,27 @@ export class AutomaticHalts {
   /**
    * The epoch (sequence number) of the last order checked. It is stored, so orders written while no host ran are checked later.
    */
-  #seen: number;
+  #lastCheckedEpoch: number;
 
   constructor(options: AutomaticHaltsOptions) {
     this.#options = options;
-    this.#seen = options.register.judged;
+    this.#lastCheckedEpoch = options.register.judged;
   }
 
   /** The callback for `HostOptions.observe`. Errors of the halt record are not thrown, because they stop the host anyway. */
-  readonly observe = (seen: Observed): void => this.#judge(seen, this.#now());
+  readonly observe = (observation: Observed): void => this.#applyRules(observation, this.#now());
 
   #now(): number {
     return (this.#options.now ?? Date.now)();
   }
 
-  #judge(seen: Observed, at: number): void {
+  #applyRules(observation: Observed, at: number): void {
     const { register, operator, scope: own } = this.#options;
-    const halt = this.#watchdog.see(seen, at);
+    const halt = this.#watchdog.observe(observation, at);
     if (halt === null) return;
     const { level, rule, reason } = halt;
     // A suspicious command may mean a stolen key, which affects everything.
-    const scope = halt.scope ?? (seen.kind === 'command' ? 'global' : own);
+    const scope = halt.scope ?? (observation.kind === 'command' ? 'global' : own);
     try {
       const log = register.read();
       if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity))
@@ -71,19 +71,19 @@ export class AutomaticHalts {
   }
 
   /** Checks the orders that operators have written since the last call for a suspicious key, origin or rate. */
-  look(): void {
+  checkNewOrders(): void {
     try {
       const log = this.#options.register.read();
-      if (log.epoch === this.#seen) return;
-      for (const order of log.orders.filter(({ epoch }) => epoch > this.#seen)) {
-        this.#seen = order.epoch;
+      if (log.epoch === this.#lastCheckedEpoch) return;
+      for (const order of log.orders.filter(({ epoch }) => epoch > this.#lastCheckedEpoch)) {
+        this.#lastCheckedEpoch = order.epoch;
         const { publicKey, home } = log.signerOf(order.epoch);
         const by = `operator ${publicKey.slice(0, 8)}`;
         const isAutomatic = order.by.startsWith('rule ') || order.by === CLUSTER_NODE;
-        const machine = order.kind === 'stage' || isAutomatic || order.relayed !== undefined;
-        if (!machine) this.#judge({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);
+        const isMachineWritten = order.kind === 'stage' || isAutomatic || order.relayed !== undefined;
+        if (!isMachineWritten) this.#applyRules({ kind: 'command', by, name: `halt.${order.kind}`, from: order.from ?? null, home }, order.at);
       }
-      this.#options.register.judgedTo(this.#seen);
+      this.#options.register.judgedTo(this.#lastCheckedEpoch);
     } catch (error) {
       if (!(error instanceof HaltRecordError)) throw error;
     }

@@ -7,7 +7,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { HaltRecords } from '../../core/host/index.ts';
 import { type HaltOrder, haltId } from '../../core/protocol/index.ts';
-import { connectWarden, HaltRecordError, HaltRegister, haltPort, type Places } from '../../runtime/embedded/index.ts';
+import { connectSupervisor, HaltRecordError, HaltRegister, haltPort, type Places } from '../../runtime/embedded/index.ts';
 import { KeysError } from '../../core/ports/index.ts';
 import { openHome } from './halts.ts';
 import { refuse } from '../problem.ts';
@@ -18,25 +18,25 @@ const AGENTS = 3;
 const STOPPED_MS_MAX = 1000; // the deadline for stopping, even if the host hangs
 const DURABLE_MS_MAX = 250;
 const START_MS_MAX = 15_000;
-const LOOK_MS = 5;
+const POLL_MS = 5;
 
 type Step = DrillReport['steps'][number];
 
 /** Halts and resumes three dummy agents, and reports whether each step succeeded within its deadline. */
 export async function drill(places: Places): Promise<Outcome<DrillReport>> {
-  const closing: (() => unknown)[] = [];
+  const cleanups: (() => unknown)[] = [];
   try {
     const operator = openHome(places);
     const home = freshDirectory(join(places.home, 'drills'));
     const path = join(home, 'halt.db');
     const register = new HaltRegister({ path, authority: operator.alone });
-    closing.push(() => register.close());
+    cleanups.push(() => register.close());
     const scopes = ['run/drill'];
     const halt = { path, scopes, who: 'warden run/drill' };
-    const begin = (): ReturnType<typeof connectWarden> =>
-      connectWarden({ run: 'drill', record: join(places.workspaces('drill'), 'processes.jsonl'), halt });
-    const warden = await begin();
-    closing.push(() => warden.close());
+    const startSupervisor = (): ReturnType<typeof connectSupervisor> =>
+      connectSupervisor({ run: 'drill', record: join(places.workspaces('drill'), 'processes.jsonl'), halt });
+    const supervisor = await startSupervisor();
+    cleanups.push(() => supervisor.close());
 
     const steps: Step[] = [];
     const timed = async (step: string, msMax: number | null, act: () => boolean | Promise<boolean>): Promise<void> => {
@@ -52,22 +52,22 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       keepBytes: 1024,
       outputBytesMax: 1024,
     };
-    const write = (kind: 'halt' | 'resume', scope: string, names: number | null = null): HaltOrder | string => {
+    const write = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
       const level = kind === 'halt' ? 'HALTED' : null;
       const [share, reason] = [kind === 'halt' ? 0 : 10, 'a drill'];
-      const draft = { scope, kind, level, names, share, by: operator.name, reason, at: Date.now() } as const;
+      const draft = { scope, kind, level, names: haltedEpoch, share, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
       return appended.ok ? appended.order : appended.refusal.detail;
     };
 
     const running = Array.from({ length: AGENTS }, (_, n) =>
-      warden.exec(['sh', '-c', 'sleep 60 & wait'], { ...options, label: `agent ${n + 1}`, scopes: [`agent/${n + 1}`] }),
+      supervisor.exec(['sh', '-c', 'sleep 60 & wait'], { ...options, label: `agent ${n + 1}`, scopes: [`agent/${n + 1}`] }),
     );
-    const runs = async (count: number): Promise<boolean> => (await warden.status()).processes.length === count;
-    await timed(`${AGENTS} agents start`, START_MS_MAX, () => until(() => runs(AGENTS), START_MS_MAX));
+    const hasProcessCount = async (count: number): Promise<boolean> => (await supervisor.status()).processes.length === count;
+    await timed(`${AGENTS} agents start`, START_MS_MAX, () => waitUntil(() => hasProcessCount(AGENTS), START_MS_MAX));
     await timed('halting agent/1 stops only that agent', STOPPED_MS_MAX, async () => {
       if (typeof write('halt', 'agent/1') === 'string') return false;
-      return (await running[0]!).ended === 'cancelled' && (await runs(AGENTS - 1));
+      return (await running[0]!).ended === 'cancelled' && (await hasProcessCount(AGENTS - 1));
     });
     let epoch = 0;
     await timed('a halt of all agents is written to disk', DURABLE_MS_MAX, () => {
@@ -80,13 +80,13 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       (await Promise.all(running)).every((ended) => ended.ended === 'cancelled'),
     );
     await timed('every agent acknowledged by name', STOPPED_MS_MAX, () =>
-      until(
+      waitUntil(
         () => register.acknowledged(epoch).some(({ stopped, left }) => stopped.length === AGENTS - 1 && left.length === 0),
         STOPPED_MS_MAX,
       ),
     );
     await timed('nothing starts while halted', null, async () => {
-      const refused = await warden.exec(['true'], { ...options, label: 'late' });
+      const refused = await supervisor.exec(['true'], { ...options, label: 'late' });
       const port = haltPort({ register, clock: { monotonic: () => performance.now() } });
       const records = new HaltRecords();
       await new Promise<void>((resolve) => {
@@ -100,10 +100,10 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     });
     await timed('a resume lifts the halt', null, () => typeof write('resume', 'run/drill', epoch) !== 'string');
     await timed('a repeated resume is rejected', null, () => typeof write('resume', 'run/drill', epoch) === 'string');
-    await warden.close();
+    await supervisor.close();
     await timed('agents run again', START_MS_MAX, async () => {
-      const next = await begin();
-      closing.push(() => next.close());
+      const next = await startSupervisor();
+      cleanups.push(() => next.close());
       return (await next.exec(['true'], { ...options, label: 'after' })).ended === 'exit';
     });
     const report = { sound: steps.every(({ ok }) => ok), steps, evidence: home };
@@ -117,7 +117,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     return refuse('missing', error.message, [], 'fix the error and run skein drill again; until then a halt may not work');
   } finally {
     // oxlint-disable-next-line no-await-in-loop -- the last opened first
-    for (const close of closing.toReversed()) await close();
+    for (const close of cleanups.toReversed()) await close();
   }
 }
 
@@ -130,13 +130,13 @@ function freshDirectory(parent: string): string {
   return path;
 }
 
-async function until(holds: () => boolean | Promise<boolean>, msMax: number): Promise<boolean> {
+async function waitUntil(condition: () => boolean | Promise<boolean>, msMax: number): Promise<boolean> {
   const began = performance.now();
   // oxlint-disable-next-line no-await-in-loop -- one look after another
-  while (!(await holds())) {
+  while (!(await condition())) {
     if (performance.now() - began > msMax) return false;
     // oxlint-disable-next-line no-await-in-loop -- one look after another
-    await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
+    await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
   }
   return true;
 }

@@ -26,7 +26,7 @@ it('an agent for which the machine has no room says that it waits, and when it b
   const turn = (name: string, work: Promise<void>): Promise<void> => {
     const begin = (): Promise<void> => (said.push(`${name} begins`), work);
     const says = async (why: string): Promise<void> => void said.push(`${name}: ${why}`);
-    return agents.turn([], new AbortController().signal, begin, () => true, says);
+    return agents.runWhenAdmitted([], new AbortController().signal, begin, () => true, says);
   };
   const both = [turn('one', first.promise), turn('two', Promise.resolve())];
   await both[1];

@@ -9,15 +9,15 @@
  */
 import { setTimeout as timeout } from 'node:timers/promises';
 import { abortsWork } from '../../core/protocol/halt-levels.ts';
-import { placesAt, ResumeStage } from '../../core/host/index.ts';
+import { stageConcurrency, ResumeStage } from '../../core/host/index.ts';
 import { haltId } from '../../core/protocol/index.ts';
 import { type HaltRegister, type HaltWatch, type Operator, watchHalts } from '../../runtime/embedded/index.ts';
 
-const PLACE_MS = 50; // how often a waiting agent checks for a free slot
-const SLOWER = 2; // a stage is too slow above this multiple of the earlier p95 duration
-const KNOWN_MIN = 5; // the number of durations needed to compute that p95
+const SLOT_POLL_MS = 50; // how often a waiting agent checks for a free slot
+const SLOWDOWN_FACTOR_MAX = 2; // a stage is too slow above this multiple of the earlier p95 duration
+const SAMPLES_MIN = 5; // the number of durations needed to compute that p95
 
-export interface RunUnderHalts {
+export interface HaltableRun {
   drain(why: string): Promise<void>;
   kill(why: string): Promise<void>;
   /** Suspends the agents in `scopes`: the scopes of all active halts that cover only a part of the run. */
@@ -28,30 +28,30 @@ export interface RunUnderHalts {
  * Watches the halt record at `path` and applies its halts to a run. Active halts have been read when this returns. A halt is
  * acknowledged once the run's actor has durably recorded it.
  */
-export function watchRun(path: string, run: string, scopes: readonly string[], acts: RunUnderHalts): HaltWatch {
-  const parts = new Map<string, string>();
-  const unheard = new Set<string>();
-  const say = (id: string, saying: Promise<void>): readonly string[] => {
+export function watchRun(path: string, run: string, scopes: readonly string[], control: HaltableRun): HaltWatch {
+  const partialHalts = new Map<string, string>();
+  const unconfirmed = new Set<string>();
+  const track = (id: string, applied: Promise<void>): readonly string[] => {
     const name = `new work (${id})`;
-    unheard.add(name);
+    unconfirmed.add(name);
     // A rejection means that the run has already ended, so nothing is left to stop in that case either.
-    const heard = (): void => void unheard.delete(name);
-    saying.then(heard, heard);
+    const confirm = (): void => void unconfirmed.delete(name);
+    applied.then(confirm, confirm);
     return [name];
   };
-  const hold = (): Promise<void> => acts.hold([...new Set(parts.values())]);
+  const hold = (): Promise<void> => control.hold([...new Set(partialHalts.values())]);
   return watchHalts(
     { path, who: `host run/${run}`, scopes, answers: 'ease' },
     {
       halt({ id, scope, level, by, reason, whole }) {
         const why = `${id} (${level} ${scope}) by ${by}${reason === '' ? '' : `: ${reason}`}`.slice(0, 500);
-        if (whole) return say(id, abortsWork({ level }) ? acts.kill(why) : acts.drain(why));
-        parts.set(id, scope);
-        return say(id, hold());
+        if (whole) return track(id, abortsWork({ level }) ? control.kill(why) : control.drain(why));
+        partialHalts.set(id, scope);
+        return track(id, hold());
       },
-      left: (names) => names.filter((name) => unheard.has(name)),
+      left: (names) => names.filter((name) => unconfirmed.has(name)),
       over({ id }) {
-        if (parts.delete(id)) hold().catch(() => {}); // the run has ended; its next session reads the active halts itself
+        if (partialHalts.delete(id)) hold().catch(() => {}); // the run has ended; its next session reads the active halts itself
       },
       blind() {}, // the record is unreadable: the lease expires, and the supervisor stops the agents
     },
@@ -100,43 +100,43 @@ export class StagedAgents {
   /**
    * Waits for a slot, runs `agent`, and counts its outcome towards the current stage. Rejects if `signal` aborts the wait.
    *
-   * `scopes` are the agent's own scopes. `well` returns whether a result is a success, or null to ignore it. `says` receives the
+   * `scopes` are the agent's own scopes. `isSuccess` returns whether a result is a success, or null to ignore it. `onWait` receives the
    * reason for waiting, and then '' just before an agent that has waited starts.
    */
-  async turn<T>(
+  async runWhenAdmitted<T>(
     scopes: readonly string[],
     signal: AbortSignal,
     agent: () => Promise<T>,
-    well: (value: T) => boolean | null,
-    says: (why: string) => Promise<void> = async () => {},
+    isSuccess: (value: T) => boolean | null,
+    onWait: (why: string) => Promise<void> = async () => {},
   ): Promise<T> {
     const { pause = realPause } = this.#options;
-    const asked = [...this.#options.scopes, ...scopes];
-    let said = '';
+    const allScopes = [...this.#options.scopes, ...scopes];
+    let reportedReason = '';
     // A halt frees the slots of the agents that it kills. A waiting agent that the same halt will cancel must not take one, or it
     // would be charged for nothing.
-    const waitsFor = (): string => (said !== '' && this.#willBeCancelled(asked) ? said : this.#waitsFor(asked));
-    for (let why = waitsFor(); why !== ''; why = waitsFor()) {
+    const waitReason = (): string => (reportedReason !== '' && this.#willBeCancelled(allScopes) ? reportedReason : this.#waitReason(allScopes));
+    for (let why = waitReason(); why !== ''; why = waitReason()) {
       // oxlint-disable-next-line no-await-in-loop -- what it waits for may change
-      if (why !== said) await says(`waits for its turn: ${(said = why)}`);
+      if (why !== reportedReason) await onWait(`waits for its turn: ${(reportedReason = why)}`);
       // oxlint-disable-next-line no-await-in-loop -- another run may take the stage further, so the record is looked at again
-      await pause(PLACE_MS, signal);
+      await pause(SLOT_POLL_MS, signal);
     }
-    const found = this.#stageOf(asked);
+    const found = this.#currentStage(allScopes);
     const began = performance.now();
-    const ended = (isWell: boolean): void => {
+    const ended = (succeeded: boolean): void => {
       if (found === null) return;
       // The supervisor may have killed the agent for a halt that this process has not seen yet. That does not count as a failure.
-      const isStopped = signal.aborted || this.#options.register.read().inForce(['global', ...asked]).length > 0;
-      if (isWell || !isStopped) this.#ended(found.names, found.stage, isWell, performance.now() - began);
+      const isStopped = signal.aborted || this.#options.register.read().inForce(['global', ...allScopes]).length > 0;
+      if (succeeded || !isStopped) this.#recordOutcome(found.names, found.stage, succeeded, performance.now() - began);
     };
     const counts = found === null ? [this.#running] : [this.#running, found.stage.running];
     for (const each of counts) each.count += 1;
     try {
-      if (said !== '') await says('');
+      if (reportedReason !== '') await onWait('');
       const value = await agent();
-      const isWell = well(value);
-      if (isWell !== null) ended(isWell);
+      const succeeded = isSuccess(value);
+      if (succeeded !== null) ended(succeeded);
       return value;
     } catch (error) {
       ended(false);
@@ -148,7 +148,7 @@ export class StagedAgents {
 
   /** Whether an agent with these scopes would start at once. */
   hasSlot(scopes: readonly string[]): boolean {
-    return this.#waitsFor([...this.#options.scopes, ...scopes]) === '';
+    return this.#waitReason([...this.#options.scopes, ...scopes]) === '';
   }
 
   #willBeCancelled(scopes: readonly string[]): boolean {
@@ -157,18 +157,18 @@ export class StagedAgents {
   }
 
   /** Returns why an agent with these scopes has to wait, or '' if it can start. */
-  #waitsFor(scopes: readonly string[]): string {
+  #waitReason(scopes: readonly string[]): string {
     const { full, places = () => Infinity } = this.#options;
-    const found = this.#stageOf(scopes);
-    if (found !== null && found.stage.running.count >= placesAt(found.stage.share, full))
+    const found = this.#currentStage(scopes);
+    if (found !== null && found.stage.running.count >= stageConcurrency(found.stage.share, full))
       return `after ${haltId(found.names)}, agents resume in stages (now ${found.stage.share} %)`;
     return this.#running.count >= places() ? `this machine has capacity for ${places()} at a time` : '';
   }
 
   /** Records an agent's outcome, and writes the order for the next stage or a new halt if one is due. */
-  #ended(names: number, { share, gate }: Stage, well: boolean, durationMs: number): void {
+  #recordOutcome(names: number, { share, gate }: Stage, isSuccess: boolean, durationMs: number): void {
     if (this.#halted.has(names)) return;
-    const answer = gate.ended(well, durationMs);
+    const answer = gate.ended(isSuccess, durationMs);
     if (answer === 'stay') return;
     const { register, scope: whole } = this.#options;
     const id = haltId(names);
@@ -181,7 +181,7 @@ export class StagedAgents {
       register.append({ ...common, kind: 'stage', level: null, names, share: next, reason }, operator.sign);
     } else {
       this.#halted.add(names);
-      const what = well ? 'agents became slow' : 'an agent failed';
+      const what = isSuccess ? 'agents became slow' : 'an agent failed';
       // After a global halt, halt only this scope: others may be healthy, and a global halt is an operator's decision.
       const narrow = scope === 'global' ? whole : scope;
       const reason = `${what} at ${share} % of the resume of ${id}`;
@@ -190,24 +190,24 @@ export class StagedAgents {
   }
 
   /** The resume stage that applies to these scopes, or null. `names` is the epoch of the halt that is being resumed. */
-  #stageOf(scopes: readonly string[]): { readonly names: number; readonly stage: Stage } | null {
+  #currentStage(scopes: readonly string[]): { readonly names: number; readonly stage: Stage } | null {
     const { share, names } = this.#options.register.read().stage(scopes);
     if (names === null) return null;
     const present = this.#stages.get(names);
     if (present?.share === share) return { names, stage: present };
-    const places = placesAt(share, this.#options.full);
+    const places = stageConcurrency(share, this.#options.full);
     const stage = {
       share,
-      gate: new ResumeStage({ places, p95MsMax: this.#slowest() }),
+      gate: new ResumeStage({ places, p95MsMax: this.#durationLimitMs() }),
       running: present?.running ?? { count: 0 },
     };
     this.#stages.set(names, stage);
     return { names, stage };
   }
 
-  #slowest(): number | null {
+  #durationLimitMs(): number | null {
     const sorted = this.#options.durations().toSorted((a, b) => a - b);
-    return sorted.length < KNOWN_MIN ? null : SLOWER * sorted[Math.ceil(sorted.length * 0.95) - 1]!;
+    return sorted.length < SAMPLES_MIN ? null : SLOWDOWN_FACTOR_MAX * sorted[Math.ceil(sorted.length * 0.95) - 1]!;
   }
 }
 

@@ -8,12 +8,12 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { abortsWork, HALT_MODES } from '../../core/protocol/halt-levels.ts';
-import type { HaltAck, Operator, Places, Present } from '../../runtime/embedded/index.ts';
+import type { HaltAck, Operator, Places, HaltParticipant } from '../../runtime/embedded/index.ts';
 import { openOperator } from '../../runtime/embedded/halt/operator.ts';
 import { isHaltPending } from '../../runtime/embedded/halt/pending.ts';
-import { concerns, HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
-import { makeHome } from '../../runtime/embedded/home.ts';
-import { placesOf } from '../../runtime/embedded/places.ts';
+import { mayBeAffectedByHalt, HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
+import { createStateDirectory } from '../../runtime/embedded/home.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/warden/record.ts';
 import type { HaltAuthority, HaltOrder } from '../../core/protocol/index.ts';
@@ -21,15 +21,15 @@ import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../core/protoco
 import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
 import { KeysError } from '../../core/ports/keys.ts';
 import { displayName } from '../host-address.ts';
-import { changeOperators, freezesOf, onBehalfOf, operatorsOf, resumeHalt, rowOf } from './orders.ts';
+import { changeOperators, findFreezes, onBehalfOf, buildOperatorsReport, resumeHalt, toHaltRow } from './orders.ts';
 import { haltWithoutRecord, PENDING_ROW, recordPendingHalt } from './pending-halt.ts';
 import { refuse } from '../problem.ts';
 import type { Explanation, ExplanationLine, Outcome, Problem } from '../types.ts';
 import type { HaltAnswer, HaltReport, HaltRequest, HaltRow, OperatorsReport, ResumeReport } from './types.ts';
 
 const ACKNOWLEDGED_MS_MAX = 5000; // after this, a process that has not acknowledged is reported and its programs are killed
-const LOOK_MS = 10;
-const LIST = 'skein halt --list';
+const POLL_MS = 10;
+const LIST_COMMAND = 'skein halt --list';
 
 export class Halts {
   readonly #places: Places;
@@ -57,23 +57,23 @@ export class Halts {
   }
 
   async #order({ key, reason, ...asked }: HaltRequest): Promise<Outcome<HaltReport>> {
-    return this.#with(key, async (register, operator) => {
+    return this.#withRecord(key, async (register, operator) => {
       const began = performance.now();
       const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
       // The key that created this record is lost. A stop must still work, so write an alarm, which halts everything.
       const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && abortsWork(asked);
-      if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST);
+      if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
       const { epoch, scope, by } = appended.ok ? appended.order : register.alarm(draft);
       const level = appended.ok ? asked.level : 'HALTED';
       const durableMs = performance.now() - began;
       // A process that registers later reads the order before it starts any work, so it need not acknowledge.
       const present = register.present();
-      const account = (): HaltAccount => accountFor(present, { level, scope }, register.acknowledged(epoch), isAlive);
+      const account = (): AcknowledgementTally => tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive);
       let { gone, silent, answers } = account();
       while (silent.length > 0 && performance.now() - began < ACKNOWLEDGED_MS_MAX) {
         // oxlint-disable-next-line no-await-in-loop -- one look after another
-        await pause(LOOK_MS);
+        await pause(POLL_MS);
         ({ gone, silent, answers } = account());
       }
       const acknowledgedMs = silent.length === 0 && answers.length > 0 ? Math.round(performance.now() - began) : null;
@@ -95,11 +95,11 @@ export class Halts {
       }
       const { resumeNeeds, signers } = register.read().authority;
       const roles = [...new Set(signers.map(({ role }) => role))].filter((role) => role !== HALTS_ONLY);
-      const told = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };
-      const unreached = unreachedBy(scope, present, register.acknowledged(epoch));
+      const summary = { id: haltId(epoch), scope, level, reason, by, durableMs: Math.round(durableMs) };
+      const unreached = unreachedPeers(scope, present, register.acknowledged(epoch));
       const named = answers.map((answer) => withHostName(answer, present));
       const missed = unreached.length === 0 ? {} : { unreached };
-      return { ok: true, value: { ...told, acknowledgedMs, answers: named, fenced, resumeNeeds, roles, ...missed } };
+      return { ok: true, value: { ...summary, acknowledgedMs, answers: named, fenced, resumeNeeds, roles, ...missed } };
     });
   }
 
@@ -109,16 +109,16 @@ export class Halts {
   }
 
   /** The live hosts and supervisors that answer halts here. */
-  running(): readonly Present[] {
-    return this.#peek((register) => register.present().filter(({ process }) => isAlive(process)));
+  running(): readonly HaltParticipant[] {
+    return this.#readRecord((register) => register.present().filter(({ process }) => isAlive(process)));
   }
 
   /** The scopes of what runs on the machines that follow this one and have applied the halt. */
-  scopesOfFollowers(id: string): readonly string[] {
-    return this.#peek((register) => register.acknowledged(Number(id.split('/')[1])).flatMap(({ scopes }) => scopes ?? []));
+  followerScopes(id: string): readonly string[] {
+    return this.#readRecord((register) => register.acknowledged(Number(id.split('/')[1])).flatMap(({ scopes }) => scopes ?? []));
   }
 
-  #peek<T>(read: (register: HaltRegister) => readonly T[]): readonly T[] {
+  #readRecord<T>(read: (register: HaltRegister) => readonly T[]): readonly T[] {
     if (!existsSync(this.#places.haltRecord)) return [];
     let register: HaltRegister | null = null;
     try {
@@ -133,14 +133,14 @@ export class Halts {
 
   /** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
   async resume(id: string, reason: string, key: string | null): Promise<Outcome<ResumeReport>> {
-    return this.#with(key, async (register, operator) => resumeHalt(register, operator, id, reason));
+    return this.#withRecord(key, async (register, operator) => resumeHalt(register, operator, id, reason));
   }
 
   /** Lifts the freezes of a scope. Other halts stay active. */
   async thaw(scope: string, key: string | null): Promise<Outcome<readonly ResumeReport[]>> {
     const listed = await this.list();
     if (!listed.ok) return listed;
-    const frozen = freezesOf(listed.value, scope);
+    const frozen = findFreezes(listed.value, scope);
     if (!frozen.ok) return frozen;
     const thawed: ResumeReport[] = [];
     for (const { id } of frozen.value) {
@@ -154,22 +154,22 @@ export class Halts {
 
   /** The active halts, most severe first. */
   async list(): Promise<Outcome<readonly HaltRow[]>> {
-    const listed = await this.#with<readonly HaltRow[]>(null, async (register) => ({ ok: true, value: rowsOf(register) }));
+    const listed = await this.#withRecord<readonly HaltRow[]>(null, async (register) => ({ ok: true, value: activeHaltRows(register) }));
     return listed.ok || !isHaltPending(this.#places.haltRecord) ? listed : { ok: true, value: [PENDING_ROW] };
   }
 
   /** Like `list`, but creates and writes nothing. A missing record means that there are no halts. */
-  look(): Outcome<readonly HaltRow[]> {
+  listReadOnly(): Outcome<readonly HaltRow[]> {
     const path = this.#places.haltRecord;
     if (isHaltPending(path)) return { ok: true, value: [PENDING_ROW] };
     if (!existsSync(path)) return { ok: true, value: [] };
     let register: HaltRegister | null = null;
     try {
       register = new HaltRegister({ path, readOnly: true });
-      return { ok: true, value: rowsOf(register) };
+      return { ok: true, value: activeHaltRows(register) };
     } catch (error) {
       if (!(error instanceof HaltRecordError)) throw error;
-      return refuse('missing', error.message, [], mend(path, error));
+      return refuse('missing', error.message, [], repairHint(path, error));
     } finally {
       register?.close();
     }
@@ -177,16 +177,16 @@ export class Halts {
 
   /** The history of one halt: its orders and acknowledgements in chronological order. */
   async explain(id: string): Promise<Outcome<Explanation>> {
-    return this.#with(null, async (register) => {
+    return this.#withRecord(null, async (register) => {
       const names = haltEpoch(id);
       const log = register.read();
-      if (names === null || log.halt(names) === null) return refuse('usage', `${id} does not exist`, [], LIST);
+      if (names === null || log.halt(names) === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
       const line = (at: number, kind: string, who: string, what: string): ExplanationLine => {
         return { entry: null, at, incarnation: 0, commit: 0, kind, who, what };
       };
       const orders = log.orders
         .filter((order) => order.epoch === names || order.names === names)
-        .map((order) => line(order.at, order.kind, order.by, wordsOf(order, log.endedBy(names) === order.epoch)));
+        .map((order) => line(order.at, order.kind, order.by, describeOrder(order, log.endedBy(names) === order.epoch)));
       const answers = register.acknowledged(names).map(({ at, who, stopped, left }) => {
         const runs = left.length === 0 ? '' : `, and could not stop ${left.join(', ')}`;
         return line(at, 'acknowledged', who, `stopped ${stopped.length === 0 ? 'nothing' : stopped.join(', ')}${runs}`);
@@ -196,17 +196,17 @@ export class Halts {
   }
 
   async operators(key: string | null): Promise<Outcome<OperatorsReport>> {
-    return this.#with(key, async (register, operator) => ({ ok: true, value: operatorsOf(register.read(), operator, null) }));
+    return this.#withRecord(key, async (register, operator) => ({ ok: true, value: buildOperatorsReport(register.read(), operator, null) }));
   }
 
   /** Confirms a new set of operators, which needs the same quorum as a resume. The state directory's own key can still halt. */
   async setOperators(authority: HaltAuthority, key: string | null): Promise<Outcome<OperatorsReport>> {
-    return this.#with(key, async (register, operator, own) => changeOperators(register, operator, authority, own.publicKey));
+    return this.#withRecord(key, async (register, operator, own) => changeOperators(register, operator, authority, own.publicKey));
   }
 
   /** Raising a run's limits requires a key that may lift halts. Returns the problem, or null if `key` is such a key. */
   async refusalToRaise(run: string, key: string | null): Promise<Problem | null> {
-    const asked = await this.#with(key, async (register, operator): Promise<Outcome<Problem | null>> => {
+    const asked = await this.#withRecord(key, async (register, operator): Promise<Outcome<Problem | null>> => {
       const signer = register.read().authority.signers.find(({ publicKey }) => publicKey === operator.publicKey);
       if (signer !== undefined && signer.role !== HALTS_ONLY) return { ok: true, value: null };
       const what = `raising the limits of run ${run} requires an operator's key, because this repository has named operators`;
@@ -218,16 +218,16 @@ export class Halts {
 
   /** Returns why work in these scopes may not start or continue, or null if it may. */
   async refusal(scopes: readonly string[]): Promise<Problem | null> {
-    const asked = await this.#with(null, async (register): Promise<Outcome<Problem | null>> => {
+    const asked = await this.#withRecord(null, async (register): Promise<Outcome<Problem | null>> => {
       const log = register.read();
       const [worst] = log.inForce(['global', ...scopes]);
       if (worst === undefined) {
         if (register.heardAgo < LEASE_LIFE) return { ok: true, value: null };
-        const { by, reason } = unheard();
+        const { by, reason } = missingLeaseRow();
         const what = `nothing can start without a lease from ${by}: ${reason}`;
         return { ok: true, value: { kind: 'policy', what, details: [], next: 'skein lease follow PLACE, and keep it running' } };
       }
-      const { id, scope, level, by, reason, there } = rowOf(worst, log);
+      const { id, scope, level, by, reason, there } = toHaltRow(worst, log);
       const { liftedBy } = HALT_MODES[level];
       const ends =
         liftedBy === 'thaw' ? `skein thaw ${scope === 'global' ? 'all' : displayName(scope)}` : `skein resume ${there ?? id}`;
@@ -242,7 +242,7 @@ export class Halts {
    * Opens the halt record, calls `act`, and turns record, key and disk-full errors into problems. `operator` signs with the key
    * file `key`. `own` is the state directory's own key, which is created on first use and signs if `key` is null.
    */
-  async #with<T>(
+  async #withRecord<T>(
     key: string | null,
     act: (register: HaltRegister, operator: Operator, own: Operator) => Promise<Outcome<T>>,
   ): Promise<Outcome<T>> {
@@ -258,7 +258,7 @@ export class Halts {
     } catch (error) {
       const isFull = error instanceof Error && 'code' in error && (error.code === 'ENOSPC' || error.code === 'EDQUOT');
       if (!(isFull || error instanceof HaltRecordError || error instanceof KeysError)) throw error;
-      const next = error instanceof KeysError ? 'skein operators lists the accepted keys' : mend(this.#places.haltRecord, error);
+      const next = error instanceof KeysError ? 'skein operators lists the accepted keys' : repairHint(this.#places.haltRecord, error);
       return refuse('missing', error.message, [], next);
     } finally {
       register?.close();
@@ -268,7 +268,7 @@ export class Halts {
 
 /** The halts of a state directory. */
 export function haltsIn(home: string, person?: string): Halts {
-  return new Halts(placesOf(dirname(home), process.env, home), person);
+  return new Halts(repositoryPlaces(dirname(home), process.env, home), person);
 }
 
 /** Whether anything that a halt would stop is running in this state directory. */
@@ -276,33 +276,33 @@ export function isHomeBusy(home: string): boolean {
   return haltsIn(home).isBusy();
 }
 
-export interface HaltAccount {
+export interface AcknowledgementTally {
   /** One answer for each process that is alive or has acknowledged. A silent process lists itself as possibly still running. */
   readonly answers: readonly HaltAnswer[];
-  readonly silent: readonly Present[];
+  readonly silent: readonly HaltParticipant[];
   /** The processes that died without acknowledging. */
-  readonly gone: readonly Present[];
+  readonly gone: readonly HaltParticipant[];
 }
 
 /** Works out which registered processes must acknowledge a halt, and what each has answered. */
-export function accountFor(
-  present: readonly Present[],
+export function tallyAcknowledgements(
+  present: readonly HaltParticipant[],
   { level, scope }: Pick<HaltRequest, 'level' | 'scope'>,
   acks: readonly HaltAck[],
-  lives: (process: Present['process']) => boolean,
-): HaltAccount {
-  const asked = present.filter((one) => isAsked(one, level, scope));
+  isLive: (process: HaltParticipant['process']) => boolean,
+): AcknowledgementTally {
+  const asked = present.filter((one) => mustAcknowledge(one, level, scope));
   // A run exits soon after it acknowledges. Its answer still counts.
-  const counted = asked.filter((one) => acks.some(({ who }) => who === one.who) || lives(one.process));
+  const counted = asked.filter((one) => acks.some(({ who }) => who === one.who) || isLive(one.process));
   return {
-    answers: counted.map(({ who }) => answerOf(who, acks)),
+    answers: counted.map(({ who }) => findAnswer(who, acks)),
     silent: counted.filter(({ who }) => acks.every((ack) => ack.who !== who)),
     gone: asked.filter((one) => !counted.includes(one)),
   };
 }
 
 /** The record tells hosts apart by realm and name. In a report, `who` has only the name, as programs expect, and `host` has both. */
-function withHostName(answer: HaltAnswer, present: readonly Present[]): HaltAnswer {
+function withHostName(answer: HaltAnswer, present: readonly HaltParticipant[]): HaltAnswer {
   const [, realm, name] = /^host ([\w-]+)\/(.+)$/s.exec(answer.who) ?? [];
   const host = `host/${realm}/${name}`;
   if (!present.some(({ who, scopes }) => who === answer.who && scopes.includes(host))) return answer;
@@ -311,15 +311,15 @@ function withHostName(answer: HaltAnswer, present: readonly Present[]): HaltAnsw
 }
 
 /** The network peers of the halted hosts that the halt names but cannot reach, because they use another state directory. */
-function unreachedBy(scope: string, present: readonly Present[], acks: readonly HaltAck[]): readonly string[] {
+function unreachedPeers(scope: string, present: readonly HaltParticipant[], acks: readonly HaltAck[]): readonly string[] {
   const here = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
   for (const followed of acks.flatMap((ack) => ack.scopes ?? [])) here.add(followed);
   const peers = new Set(acks.flatMap((ack) => ack.peers ?? []));
-  return [...peers].filter((peer) => !here.has(peer) && concerns(withAncestors([peer]), scope)).toSorted();
+  return [...peers].filter((peer) => !here.has(peer) && mayBeAffectedByHalt(withAncestors([peer]), scope)).toSorted();
 }
 
 /** The number of live hosts and supervisors that have missed the deadline for acknowledging an active halt. */
-export function silentHosts(register: HaltRegister, now: number): number {
+export function countSilentHosts(register: HaltRegister, now: number): number {
   const silent = new Set<string>();
   const old = register
     .read()
@@ -329,12 +329,12 @@ export function silentHosts(register: HaltRegister, now: number): number {
   const present = register.present();
   for (const { order, level } of old) {
     const { scope, epoch } = order;
-    for (const one of accountFor(present, { level, scope }, register.acknowledged(epoch), isAlive).silent) silent.add(one.who);
+    for (const one of tallyAcknowledgements(present, { level, scope }, register.acknowledged(epoch), isAlive).silent) silent.add(one.who);
   }
   return silent.size;
 }
 
-function wordsOf({ kind, level, scope, share, reason }: HaltOrder, ends: boolean): string {
+function describeOrder({ kind, level, scope, share, reason }: HaltOrder, ends: boolean): string {
   const why = reason === '' ? '' : `: ${reason}`;
   if (kind === 'halt') return `${level} ${displayName(scope)}${why}`;
   if (kind === 'stage') return `${share} % of agents may run${why}`;
@@ -346,8 +346,8 @@ function wordsOf({ kind, level, scope, share, reason }: HaltOrder, ends: boolean
  * Whether a process must acknowledge this halt. `answers` is `stop` for a supervisor, which acknowledges halts that kill work,
  * and `ease` for a run's host, which acknowledges halts that only block new work. Any other process acknowledges both.
  */
-function isAsked({ answers, scopes }: Present, level: HaltRequest['level'], scope: string): boolean {
-  return answers !== (abortsWork({ level }) ? 'ease' : 'stop') && concerns(scopes, scope);
+function mustAcknowledge({ answers, scopes }: HaltParticipant, level: HaltRequest['level'], scope: string): boolean {
+  return answers !== (abortsWork({ level }) ? 'ease' : 'stop') && mayBeAffectedByHalt(scopes, scope);
 }
 
 /** Returns the public key of an operator's key file, and creates the file if it does not exist. */
@@ -362,12 +362,12 @@ export function operatorKey(path: string): Outcome<string> {
 
 /** Creates the state directory, with its `.gitignore` and its operator key, if necessary. Returns that key. */
 export function openHome(places: Pick<Places, 'home' | 'operatorSeed'>): Operator {
-  makeHome(places.home);
+  createStateDirectory(places.home);
   return openOperator(places.operatorSeed);
 }
 
 /** A pseudo-halt for a missing lease from the followed machine. Nothing can run without it, so it is listed like a halt. */
-function unheard(): HaltRow {
+function missingLeaseRow(): HaltRow {
   const by = 'the followed machine';
   return {
     id: 'no-lease',
@@ -380,19 +380,19 @@ function unheard(): HaltRow {
   };
 }
 
-function mend(path: string, error: unknown): string {
+function repairHint(path: string, error: unknown): string {
   if (error instanceof HaltRecordError && error.isNewer) return 'upgrade Skein';
-  return `free space on the disk or correct the permissions of ${path}, then: ${LIST}`;
+  return `free space on the disk or correct the permissions of ${path}, then: ${LIST_COMMAND}`;
 }
 
 /** The active halts, most severe first. */
-function rowsOf(register: HaltRegister): readonly HaltRow[] {
+function activeHaltRows(register: HaltRegister): readonly HaltRow[] {
   const log = register.read();
-  const rows = log.inForce(null).map((one) => rowOf(one, log));
-  return register.heardAgo < LEASE_LIFE ? rows : [...rows, unheard()];
+  const rows = log.inForce(null).map((one) => toHaltRow(one, log));
+  return register.heardAgo < LEASE_LIFE ? rows : [...rows, missingLeaseRow()];
 }
 
-function answerOf(who: string, acks: readonly HaltAck[]): HaltAnswer {
+function findAnswer(who: string, acks: readonly HaltAck[]): HaltAnswer {
   const ack = acks.find((one) => one.who === who);
   if (ack === undefined) return { who, acknowledged: false, stopped: [], left: [who], detail: 'no answer' };
   const { stopped, left, detail } = ack;

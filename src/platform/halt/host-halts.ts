@@ -18,7 +18,7 @@ export function ownScopes(realm: string, name: string, label: string | undefined
   return [`host/${id}`, `host/${realm}/${id}`, `host/${realm}/${name}`, ...(label?.startsWith('host/') === true ? [label] : [])];
 }
 
-interface Watched {
+interface HaltWatchOptions {
   /** The path of the halt record. */
   readonly path: string;
   readonly realm: string;
@@ -30,7 +30,7 @@ interface Watched {
 }
 
 export class HostHalts {
-  #isBlind = false;
+  #isRecordUnreadable = false;
   #isStopped = false;
   #watch: HaltWatch | null = null;
 
@@ -40,11 +40,11 @@ export class HostHalts {
    */
   gate(port: Halt): Halt {
     port.onRecord(() => this.#watch?.look()); // records what is running before the host's next turn cancels it
-    return { ...port, lease: () => (this.#isBlind || this.#isStopped ? null : port.lease()) };
+    return { ...port, lease: () => (this.#isRecordUnreadable || this.#isStopped ? null : port.lease()) };
   }
 
   /** Acknowledges halts with the activities that the host cancels for them. Returns a function that stops watching. */
-  watch(host: Host, { path, realm, name, scopes, activityScopes, peers }: Watched): () => Promise<void> {
+  watch(host: Host, { path, realm, name, scopes, activityScopes, peers }: HaltWatchOptions): () => Promise<void> {
     const id = hostId(realm, name);
     const watch = watchHalts(
       { path, who: `host ${realm}/${name}`, scopes: withAncestors(scopes), activityScopes: withAncestors(activityScopes) },
@@ -57,10 +57,10 @@ export class HostHalts {
         peers: () => peers().flatMap((peer) => (peer === id ? [] : [`host/${realm}/${peer}`])),
         // `blind` is called when the halt record becomes unreadable, and `sees` when it is readable again.
         blind: () => {
-          this.#isBlind = true;
+          this.#isRecordUnreadable = true;
           host.endEffects();
         },
-        sees: () => void (this.#isBlind = false),
+        sees: () => void (this.#isRecordUnreadable = false),
       },
     );
     this.#watch = watch;

@@ -10,36 +10,36 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { LEASE_LIFE, type Refusal } from '../../core/protocol/index.ts';
 import {
   followLeases,
-  type Halted,
+  type HaltResult,
   HaltRegister,
   holdLeases,
   isAlive,
   commandStream,
-  type TwoWay,
+  type TwoWayStream,
   openOperator,
   type Operator,
 } from '../../runtime/embedded/index.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
-import { accountFor, openHome } from './halts.ts';
+import { tallyAcknowledgements, openHome } from './halts.ts';
 import type { LeaseConnection, NatsLeases } from './nats-leases.ts';
 
-const AGAIN_MS = 250; // the first reconnect delay, an eighth of a lease; it doubles after each failure
-const AGAIN_MS_MAX = 8000;
-const PATIENCE_MS = 4000; // below the 5 s that `skein halt` waits, so that it learns which processes did not stop
+const RECONNECT_MS = 250; // the first reconnect delay, an eighth of a lease; it doubles after each failure
+const RECONNECT_MS_MAX = 8000;
+const ACK_WAIT_MS = 4000; // below the 5 s that `skein halt` waits, so that it learns which processes did not stop
 
-export interface Opened {
+export interface OpenedHalts {
   readonly register: HaltRegister;
   readonly own: Operator;
 }
 
 /** The halt record and the key of a state directory, created if need be. The caller closes the record. */
-export function openHalts(home: string): Opened {
+export function openHalts(home: string): OpenedHalts {
   const own = openHome({ home, operatorSeed: join(home, 'operator.seed') });
   return { own, register: new HaltRegister({ path: join(home, 'halt.db'), authority: own.alone }) };
 }
 
 /** Serves the halts and leases of a state directory to one follower until the stream ends. */
-export async function serveLeases(home: string, stream: TwoWay): Promise<void> {
+export async function serveLeases(home: string, stream: TwoWayStream): Promise<void> {
   const { register, own } = openHalts(home);
   try {
     await holdLeases(stream, register, own);
@@ -58,8 +58,8 @@ export async function openNatsLeases(
   role: 'serve' | 'follow',
   onError: (detail: string) => void,
 ): Promise<NatsLeases> {
-  const grant = (stream: TwoWay): Promise<void> => serveLeases(home, stream).catch((error: Error) => onError(error.message));
-  return (await import('./nats-leases.ts')).openLeaseLines(home, url, role === 'serve' ? grant : null);
+  const grant = (stream: TwoWayStream): Promise<void> => serveLeases(home, stream).catch((error: Error) => onError(error.message));
+  return (await import('./nats-leases.ts')).openLeaseTransport(home, url, role === 'serve' ? grant : null);
 }
 
 export interface FollowRequest {
@@ -75,29 +75,29 @@ export interface FollowRequest {
 /** Follows another halt record until `signal` is aborted, and reconnects with backoff whenever the connection ends. */
 export async function followHalts({ home, place, clockBoundMs, signal, onChange }: FollowRequest): Promise<void> {
   const { register, own } = openHalts(home);
-  let told: string | null | undefined;
-  const tell = (why: string | null): void => {
-    if (why !== told) onChange(why);
-    told = why;
+  let lastReported: string | null | undefined;
+  const report = (why: string | null): void => {
+    if (why !== lastReported) onChange(why);
+    lastReported = why;
   };
-  let [why, heardAt, failures] = ['the followed machine did not answer', -Infinity, 0];
+  let [why, lastLeaseAt, failures] = ['the followed machine did not answer', -Infinity, 0];
   const onLease = (): void => {
-    [heardAt, failures] = [performance.now(), 0];
-    tell(null);
+    [lastLeaseAt, failures] = [performance.now(), 0];
+    report(null);
   };
   const answerTo = haltAnswers(register);
-  const halted = (epoch: number): Halted | null => {
+  const halted = (epoch: number): HaltResult | null => {
     const answer = answerTo(epoch);
     if (answer === null) return null;
     const live = register.present().filter(({ process }) => isAlive(process));
     return { ...answer, scopes: [...new Set(live.flatMap(({ scopes, activityScopes = [] }) => [...scopes, ...activityScopes]))] };
   };
   const follow = { register, operator: own, clockBound: clockBoundMs, who: `machine ${hostname()} ${home}`, halted, onLease };
-  const watching = setInterval(() => told === null && performance.now() - heardAt >= LEASE_LIFE && tell(why), AGAIN_MS);
+  const watching = setInterval(() => lastReported === null && performance.now() - lastLeaseAt >= LEASE_LIFE && report(why), RECONNECT_MS);
   try {
     while (!signal.aborted) {
       const { stream, close } =
-        'home' in place ? near(place.home) : 'connect' in place ? place.connect() : commandStream(place.command);
+        'home' in place ? connectLocally(place.home) : 'connect' in place ? place.connect() : commandStream(place.command);
       const leave = (): void => void close();
       signal.addEventListener('abort', leave, { once: true });
       // oxlint-disable-next-line no-await-in-loop -- one connection after another
@@ -108,9 +108,9 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
       signal.removeEventListener('abort', leave);
       // oxlint-disable-next-line no-await-in-loop
       why = [ended, await close()].filter((each) => each !== '').join(': ');
-      if (told !== null && !signal.aborted) tell(why);
+      if (lastReported !== null && !signal.aborted) report(why);
       // oxlint-disable-next-line no-await-in-loop
-      await pause(backoffMs(failures, AGAIN_MS, AGAIN_MS_MAX), undefined, { signal }).catch(() => {});
+      await pause(backoffMs(failures, RECONNECT_MS, RECONNECT_MS_MAX), undefined, { signal }).catch(() => {});
       failures += 1;
     }
   } finally {
@@ -121,19 +121,19 @@ export async function followHalts({ home, place, clockBoundMs, signal, onChange 
 
 /**
  * Returns a function that reports what the halt with a given epoch (sequence number) stopped on this machine. That function
- * returns null while acknowledgements are outstanding, for at most `PATIENCE_MS`.
+ * returns null while acknowledgements are outstanding, for at most `ACK_WAIT_MS`.
  */
-export function haltAnswers(register: HaltRegister): (epoch: number) => Halted | null {
-  const asked = new Map<number, number>();
+export function haltAnswers(register: HaltRegister): (epoch: number) => HaltResult | null {
+  const firstAskedAt = new Map<number, number>();
   return (epoch) => {
     const halts = register.read().inForce(null);
     const { order, level } = halts.find((one) => one.order.epoch === epoch) ?? {};
     if (order === undefined || level === undefined) return { stopped: [], left: [] }; // the halt has already been lifted
     const { scope } = order;
-    const { answers, silent } = accountFor(register.present(), { level, scope }, register.acknowledged(epoch), isAlive);
-    const since = asked.get(epoch) ?? performance.now();
-    asked.set(epoch, since);
-    if (silent.length > 0 && performance.now() - since < PATIENCE_MS) return null;
+    const { answers, silent } = tallyAcknowledgements(register.present(), { level, scope }, register.acknowledged(epoch), isAlive);
+    const since = firstAskedAt.get(epoch) ?? performance.now();
+    firstAskedAt.set(epoch, since);
+    if (silent.length > 0 && performance.now() - since < ACK_WAIT_MS) return null;
     return { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
   };
 }
@@ -165,7 +165,7 @@ export function endFollowing(home: string, key: string | null): { readonly refus
 }
 
 /** An in-process connection to another state directory on this machine. */
-function near(home: string): LeaseConnection {
+function connectLocally(home: string): LeaseConnection {
   const [here, there] = duplexPair();
   const served = serveLeases(home, { readable: there, writable: there }).then(
     () => '',

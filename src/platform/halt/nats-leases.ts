@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Duplex, PassThrough } from 'node:stream';
 import { sha256Hex } from '../../core/kernel/index.ts';
-import { type CommandStream, openCrypto, openOperator, type TwoWay } from '../../runtime/embedded/index.ts';
+import { type CommandStream, openCrypto, openOperator, type TwoWayStream } from '../../runtime/embedded/index.ts';
 import { NatsClient, NatsLines } from '../../runtime/nats/index.ts';
 
 /** The realm that namespaces the NATS subjects: `sk.skein-halts.>`. */
@@ -19,10 +19,10 @@ export interface NatsLeases {
 }
 
 /** Connects to NATS. On the primary, `grant` serves the stream of each follower and must not reject. It is null on a follower. */
-export async function openLeaseLines(
+export async function openLeaseTransport(
   home: string,
   url: string,
-  grant: ((stream: TwoWay) => Promise<void>) | null,
+  grant: ((stream: TwoWayStream) => Promise<void>) | null,
 ): Promise<NatsLeases> {
   const seed = join(home, 'realm.seed');
   if (grant === null && !existsSync(seed))

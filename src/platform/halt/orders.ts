@@ -11,7 +11,7 @@ import {
   haltId,
   HALTS_ONLY,
   RESUME_STAGES,
-  rolesOf,
+  signerRoles,
 } from '../../core/protocol/halt-order.ts';
 import type { HaltAuthority, HaltInForce, HaltLog } from '../../core/protocol/index.ts';
 import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';
@@ -20,7 +20,7 @@ import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import type { HaltRow, OperatorsReport, ResumeReport } from './types.ts';
 
-const LIST = 'skein halt --list';
+const LIST_COMMAND = 'skein halt --list';
 
 export type OrderRecord = Pick<HaltRegister, 'read' | 'append'>;
 
@@ -32,32 +32,32 @@ export function onBehalfOf(operator: Operator, person: string | undefined): Oper
 /** Confirms the resume of one halt. The halt is lifted once enough operators have confirmed. */
 export function resumeHalt(record: OrderRecord, operator: Operator, id: string, reason: string): Outcome<ResumeReport> {
   const names = haltEpoch(id);
-  if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST);
+  if (names === null) return refuse('usage', `"${id}" is not a halt id such as halt/7`, [], LIST_COMMAND);
   const halt = record.read().halt(names);
-  if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST);
+  if (halt === null) return refuse('usage', `${id} does not exist`, [], LIST_COMMAND);
   const { scope, level } = halt;
   const at = Date.now();
   const share = HALT_MODES[level!].liftedBy === 'thaw' ? 100 : RESUME_STAGES[0]!;
   const draft = { scope, kind: 'resume', level: null, names, share, by: operator.name, reason, at } as const;
-  const may = record.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
+  const resumers = record.read().authority.signers.filter(({ role }) => role !== HALTS_ONLY);
   const isOwnPause = HALT_MODES[level!].liftedBy === 'thaw' && halt.by === operator.name;
-  if (!isOwnPause && rolesOf(may, operator.publicKey).length === 0) {
-    const who = [...new Set(may.map(({ role }) => role))].join(', ');
+  if (!isOwnPause && signerRoles(resumers, operator.publicKey).length === 0) {
+    const who = [...new Set(resumers.map(({ role }) => role))].join(', ');
     const what = `this key cannot lift ${id}: it requires the key of one of these roles: ${who}`;
     return refuse('refused', what, [], `skein resume ${id} --key FILE`);
   }
   const appended = record.append(draft, operator.sign);
-  if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST);
+  if (!appended.ok) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
   const log = record.read();
   const { roles: confirmed, needs, until } = log.confirmed(names, at);
   const still = log.inForce(scope === 'global' ? null : ['global', scope]).filter(({ order }) => order.epoch !== names);
   const over = log.endedBy(names) !== null;
-  const rows = still.map((one) => rowOf(one, log));
+  const rows = still.map((one) => toHaltRow(one, log));
   return { ok: true, value: { id, scope, over, confirmed, needs, until: over ? null : until, share, still: rows } };
 }
 
 /** Returns the freezes that a thaw of `scope` would lift, or a problem if there are none. */
-export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<readonly HaltRow[]> {
+export function findFreezes(rows: readonly HaltRow[], scope: string): Outcome<readonly HaltRow[]> {
   const freezes = rows.filter(({ level }) => HALT_MODES[level].liftedBy === 'thaw');
   const frozen = freezes.filter((row) => row.scope === scope);
   if (frozen.length > 0) return { ok: true, value: frozen };
@@ -66,7 +66,7 @@ export function freezesOf(rows: readonly HaltRow[], scope: string): Outcome<read
     'refused',
     scope === 'global' ? 'there is no global freeze' : `${displayName(scope)} is not frozen`,
     others,
-    LIST,
+    LIST_COMMAND,
   );
 }
 
@@ -86,20 +86,20 @@ export function changeOperators(
   const plain = { scope: 'global', level: null, names: null, share: 0, by: operator.name, reason: '' } as const;
   const appended = record.append({ ...plain, kind: 'operators', at: Date.now(), authority }, operator.sign);
   if (!appended.ok) return refuse('refused', appended.refusal.detail, [], 'skein operators');
-  return { ok: true, value: operatorsOf(record.read(), operator, authority) };
+  return { ok: true, value: buildOperatorsReport(record.read(), operator, authority) };
 }
 
 /** An active halt in the form in which it is listed. */
-export function rowOf({ order, level }: HaltInForce, log: HaltLog): HaltRow {
+export function toHaltRow({ order, level }: HaltInForce, log: HaltLog): HaltRow {
   const { epoch, scope, by, reason, at, relayed } = order;
   const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
   return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
 }
 
-/** Lists the current operators, and the confirmations so far for the proposed set `asked`. */
-export function operatorsOf(log: HaltLog, { publicKey }: Operator, asked: HaltAuthority | null): OperatorsReport {
+/** Lists the current operators, and the confirmations so far for the proposed set `proposed`. */
+export function buildOperatorsReport(log: HaltLog, { publicKey }: Operator, proposed: HaltAuthority | null): OperatorsReport {
   const { signers, resumeNeeds } = log.authority;
   const operators = signers.map((signer) => ({ ...signer, you: signer.publicKey === publicKey }));
-  const { roles, until } = asked === null ? { roles: [], until: null } : log.confirmedOperators(asked, Date.now());
+  const { roles, until } = proposed === null ? { roles: [], until: null } : log.confirmedOperators(proposed, Date.now());
   return { operators, resumeNeeds, publicKey, waiting: roles.length === 0 ? null : { confirmed: roles, until } };
 }

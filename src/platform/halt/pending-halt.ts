@@ -7,7 +7,7 @@ import { setTimeout } from 'node:timers/promises';
 import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';
 import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '../../runtime/embedded/halt/pending.ts';
-import { HaltRegister, type Present } from '../../runtime/embedded/halt/register.ts';
+import { HaltRegister, type HaltParticipant } from '../../runtime/embedded/halt/register.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { cleanUp } from '../../runtime/embedded/warden/record.ts';
 import type { StoredHost } from '../home-hosts.ts';
@@ -15,7 +15,7 @@ import { refuse } from '../problem.ts';
 import type { HaltReport, HaltRow } from './types.ts';
 import type { Outcome, Problem } from '../types.ts';
 
-const LOOK_MS = 25;
+const POLL_MS = 25;
 const REASON = 'ordered while the halt record could not be written';
 
 export const PENDING_ROW: HaltRow = {
@@ -31,15 +31,15 @@ export const PENDING_ROW: HaltRow = {
 /** Stops everything without writing an order. `failed` is the reason why the order could not be written. */
 export async function haltWithoutRecord(path: string, failed: Problem): Promise<Outcome<HaltReport>> {
   const began = performance.now();
-  const present = presentIn(path);
+  const present = registeredProcesses(path);
   const isMarked = markHaltPending(path);
   const durableMs = Math.round(performance.now() - began);
-  const live = (): readonly Present[] => (present ?? []).filter(({ process }) => isAlive(process));
+  const live = (): readonly HaltParticipant[] => (present ?? []).filter(({ process }) => isAlive(process));
   const runs = live().filter(({ record }) => record !== null);
   // With the marker, every process stops within one lease, so wait that long. Without it, kill the runs, which can be resumed
   // later, and stop the other hosts over their command sockets.
   const mayAct = (): boolean => (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
-  if (isMarked) while (mayAct()) await setTimeout(LOOK_MS);
+  if (isMarked) while (mayAct()) await setTimeout(POLL_MS);
   else for (const { process: host } of runs) kill(host.pid);
   const stopped = isMarked ? [] : await stopHosts(dirname(path));
   let fenced = 0;
@@ -102,7 +102,7 @@ async function stopHosts(home: string): Promise<readonly StoredHost[]> {
 }
 
 /** The processes that are registered in the halt record, or null if it cannot be read. */
-function presentIn(path: string): readonly Present[] | null {
+function registeredProcesses(path: string): readonly HaltParticipant[] | null {
   let register: HaltRegister | null = null;
   try {
     register = new HaltRegister({ path, readOnly: true });

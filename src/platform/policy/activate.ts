@@ -17,9 +17,9 @@ import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 import { REPLAYED_MAX, COVERAGE_MIN, testPolicy, shadowPolicy } from './evaluate.ts';
 import type { LoadedPolicy } from './load.ts';
-import { PRIMITIVES, policyState, reviewersOf, storedSet, somePolicyFiles } from './state.ts';
+import { PRIMITIVES, policyState, storedReviewers, storedSet, somePolicyFiles } from './state.ts';
 
-const COMPARED = 10_000; // random requests on which the compiled set and Cedar are compared; takes a few seconds
+const COMPARED_REQUESTS = 10_000; // random requests on which the compiled set and Cedar are compared; takes a few seconds
 
 export interface ActivationReport {
   readonly policy: string;
@@ -59,14 +59,14 @@ export async function activatePolicy(
     compared: is.integer(0),
   });
   const { set } = loaded;
-  const compared = options.compared ?? COMPARED;
+  const compared = options.compared ?? COMPARED_REQUESTS;
   const state = policyState(files);
   if (!state.ok) return state;
   const { active: previous, changes } = state.value;
   if (previous === set.hash)
     return refuse('usage', `policy ${set.hash.slice(0, 12)} is already active`, [], 'skein policy explain');
-  const reviewers = previous === null ? set.reviewers : (reviewersOf(files, previous) ?? []);
-  const signer = signerOf(options.key, reviewers);
+  const reviewers = previous === null ? set.reviewers : (storedReviewers(files, previous) ?? []);
+  const signer = loadSigner(options.key, reviewers);
   if (!signer.ok) return signer;
   const tested = testPolicy(loaded);
   if (tested.failed.length > 0)
@@ -90,9 +90,9 @@ export async function activatePolicy(
   const breaking = contracts.flatMap(({ problem }) => problem ?? []);
   const { exchangeContracts } = await import('./exchange-contracts.ts'); // loads the simulator, which nothing else here needs
   const exchanged = exchangeContracts(breaking.length === 0 ? contracts : [], set.hash);
-  const unfit = [...breaking, ...exchanged.refused];
-  if (unfit.length > 0)
-    return refuse('refused', 'the contract changes are not compatible with the active versions', unfit, CHECK);
+  const incompatible = [...breaking, ...exchanged.refused];
+  if (incompatible.length > 0)
+    return refuse('refused', 'the contract changes are not compatible with the active versions', incompatible, CONTRACTS_HINT);
   const proposal = files.proposal(set.hash) as {
     readonly evidence: Evidence;
     readonly previous: string | null;
@@ -120,7 +120,7 @@ export async function activatePolicy(
   const signatures = [...(same ? proposal.signatures : []).filter(({ key }) => key !== own.key), own];
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
   files.putSet(set.hash, loaded.stored);
-  if (reviewersOf(files, set.hash) === null)
+  if (storedReviewers(files, set.hash) === null)
     return refuse(
       'refused',
       'the stored policy set does not match the compiled one',
@@ -129,14 +129,14 @@ export async function activatePolicy(
     );
   const active = signed.length >= SIGNATURES_MIN;
   if (!active) files.putProposal(set.hash, { previous, evidence, signatures, decided });
-  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) return overtaken();
+  else if (!(await appendPolicy(files.home, { ...change, signatures, at: options.now }, changes.length))) return concurrentChange();
   return { ok: true, value: { policy: set.hash, previous, active, signed, needed: SIGNATURES_MIN, evidence } };
 }
 
-const CHECK = 'skein contracts check <old> <new> shows what breaks';
+const CONTRACTS_HINT = 'skein contracts check <old> <new> shows what breaks';
 
 /** The problem to return if another activation or rollback was recorded first. */
-function overtaken(): Outcome<never> {
+function concurrentChange(): Outcome<never> {
   return refuse(
     'refused',
     'the policy was changed by another command in the meantime',
@@ -158,19 +158,19 @@ export async function rollbackPolicy(files: PolicyFiles, { key, now }: ActivateO
       'correct the set and have two reviewers activate it',
     );
   const change = { kind: 'rollback', policy: previous, previous: active, evidence: null } as const;
-  const reviewers = reviewersOf(files, active) ?? [];
-  const signer = signerOf(key, reviewers);
+  const reviewers = storedReviewers(files, active) ?? [];
+  const signer = loadSigner(key, reviewers);
   if (!signer.ok) return signer;
   const signatures = [signer.value(change)];
   const record: ActivationRecord = { ...change, signatures, at: now };
-  if (!(await appendPolicy(files.home, record, changes.length))) return overtaken();
+  if (!(await appendPolicy(files.home, record, changes.length))) return concurrentChange();
   const signed = validReviews(change, signatures, reviewers, PRIMITIVES);
   return { ok: true, value: { policy: previous, previous: active, active: true, signed, needed: 1, evidence: null } };
 }
 
 type Signer = (change: Parameters<typeof reviewStatement>[0]) => ReviewSignature;
 
-function signerOf(path: string, reviewers: readonly Reviewer[]): Outcome<Signer> {
+function loadSigner(path: string, reviewers: readonly Reviewer[]): Outcome<Signer> {
   const key = readReviewerKey(path);
   if (typeof key === 'string') return refuse('missing', key, [], 'openssl genpkey -algorithm ed25519 -out reviewer.pem');
   if (!reviewers.some((each) => each.key === key.publicKey)) {

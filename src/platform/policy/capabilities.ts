@@ -33,7 +33,7 @@ interface Accepted {
   readonly signature: string;
 }
 
-const acceptance = (id: string, principal: string): Uint8Array =>
+const acceptanceStatement = (id: string, principal: string): Uint8Array =>
   utf8(canonicalJson({ purpose: 'skein.capability-use.v1', id, principal }));
 
 export interface GrantOptions {
@@ -54,7 +54,7 @@ export function grantCapability({ key, to, terms, from, authorities, now }: Gran
   const holder = /^[0-9a-f]{64}$/.test(to) ? to : readPublicKey(to);
   if (holder === null) return refuse('missing', `${to} is not an Ed25519 public key`, [], 'openssl pkey -in key.pem -pubout');
   const chain = delegate(from?.chain ?? [], { ...terms, holder }, (bytes) => fromHex(own.sign(bytes))!);
-  const checked = verifyCapability(chain, keysOf(authorities), now, PRIMITIVES);
+  const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (checked.ok) return { ok: true, value: { schema: 'skein.capability.v1', chain } };
   const next =
     from === null
@@ -76,12 +76,12 @@ export function acceptCapability(
 ): Outcome<Capability> {
   const own = readReviewerKey(key);
   if (typeof own === 'string') return refuse('missing', own, [], 'pass the private key of the capability holder');
-  const checked = verifyCapability(chain, keysOf(authorities), now, PRIMITIVES);
+  const checked = verifyCapability(chain, reviewerPublicKeys(authorities), now, PRIMITIVES);
   if (!checked.ok) return refuse('policy', `the capability is invalid: ${checked.problem}`, [], 'ask for a new one');
   const { capability } = checked;
   if (capability.holder !== own.publicKey)
     return refuse('policy', 'the capability was granted to another key', [], 'use the key of its holder');
-  const signature = own.sign(acceptance(capability.id, principal));
+  const signature = own.sign(acceptanceStatement(capability.id, principal));
   files.putCapability(capability.id, { chain, principal, signature } satisfies Accepted);
   return { ok: true, value: capability };
 }
@@ -96,10 +96,10 @@ export function acceptedCapabilities(
 ): (principal: string) => readonly Capability[] {
   const held = new Map<string, Capability[]>();
   for (const { chain, principal, signature } of files.capabilities() as readonly Accepted[]) {
-    const checked = verifyCapability(chain, keysOf(authorities), 0, PRIMITIVES);
+    const checked = verifyCapability(chain, reviewerPublicKeys(authorities), 0, PRIMITIVES);
     if (!checked.ok) continue;
     const { capability } = checked;
-    if (!verifyReview(fromHex(capability.holder)!, acceptance(capability.id, principal), fromHex(signature) ?? new Uint8Array()))
+    if (!verifyReview(fromHex(capability.holder)!, acceptanceStatement(capability.id, principal), fromHex(signature) ?? new Uint8Array()))
       continue;
     held.set(principal, [...(held.get(principal) ?? []), capability]);
   }
@@ -108,6 +108,6 @@ export function acceptedCapabilities(
 
 const NONE: readonly Capability[] = [];
 
-function keysOf(authorities: readonly Reviewer[]): Uint8Array[] {
+function reviewerPublicKeys(authorities: readonly Reviewer[]): Uint8Array[] {
   return authorities.map(({ key }) => fromHex(key)!);
 }

@@ -74,9 +74,9 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
   return null;
 }
 
-function describe(held: readonly string[], errors: readonly { readonly policy: string }[]): string {
+function describe(matched: readonly string[], errors: readonly { readonly policy: string }[]): string {
   const failed = errors.map((each) => each.policy);
-  return `${held.toSorted().join(', ')} failed: ${failed.toSorted().join(', ')}`;
+  return `${matched.toSorted().join(', ')} failed: ${failed.toSorted().join(', ')}`;
 }
 
 function uid({ type, id }: { readonly type: string; readonly id: string }): { type: string; id: string } {

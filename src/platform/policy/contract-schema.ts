@@ -35,7 +35,7 @@ const SIMPLE = new Map<unknown, CedarType>([
 ]);
 
 /** The common type of values that match any of the schemas, or null if Cedar has none. Fields without a type are left out. */
-export function cedarTypeOf(schemas: readonly unknown[]): CedarType | null {
+export function toCedarType(schemas: readonly unknown[]): CedarType | null {
   return commonType(
     schemas.flatMap((schema) => alternatives(schema as Schema, schema as Schema, 0)),
     0,
@@ -84,7 +84,7 @@ function commonType(all: readonly Alternative[], depth: number): CedarType | nul
   if (types.has('number')) types.delete('integer');
   const [type] = types;
   if (types.size !== 1 || depth > DEPTH_MAX) return null;
-  if (type === 'object') return recordOf(present, depth);
+  if (type === 'object') return toCedarRecord(present, depth);
   if (type !== 'array') return SIMPLE.get(type) ?? null;
   const element = commonType(
     present.flatMap(({ schema, root }) => alternatives(schema.items, root, 0)),
@@ -94,7 +94,7 @@ function commonType(all: readonly Alternative[], depth: number): CedarType | nul
 }
 
 /** A field is required if every alternative requires it and it cannot be null. */
-function recordOf(objects: readonly Alternative[], depth: number): CedarRecord {
+function toCedarRecord(objects: readonly Alternative[], depth: number): CedarRecord {
   const names = new Set(objects.flatMap(({ schema }) => Object.keys(schema.properties ?? {})));
   names.delete('__proto__');
   const attributes = [...names].flatMap((name) => {

@@ -40,11 +40,11 @@ export interface ShadowReport {
 /** Runs the test cases and reports the failures and the policies that no case covers. */
 export function testPolicy({ set, cases }: LoadedPolicy): TestReport {
   const gate = createGate({ set });
-  const held = new Set<string>();
+  const matched = new Set<string>();
   const failed = cases.flatMap(({ file, name, action, expect, reason }) => {
     const full = gate.explain(action);
-    for (const each of full.held) held.add(each);
-    const got = verdictOf(full);
+    for (const each of full.held) matched.add(each);
+    const got = formatVerdict(full);
     if (full.decision.verdict === expect && (reason === null || reason === full.decision.reason)) return [];
     const errors = full.errors.map((each) => `${each.policy}: ${each.message}`);
     return [
@@ -52,12 +52,12 @@ export function testPolicy({ set, cases }: LoadedPolicy): TestReport {
     ];
   });
   const ids = set.index.policies.map((each) => each.id);
-  const unreached = ids.filter((each) => !held.has(each));
+  const unreached = ids.filter((each) => !matched.has(each));
   const coverage = ids.length === 0 ? 100 : Math.floor(((ids.length - unreached.length) / ids.length) * 100);
   return { cases: cases.length, failed, coverage, policies: ids.length, unreached };
 }
 
-const verdictOf = ({ decision }: PolicyDecision): string => `${decision.verdict} ${decision.reason}`;
+const formatVerdict = ({ decision }: PolicyDecision): string => `${decision.verdict} ${decision.reason}`;
 
 export interface RecordedDecision {
   readonly action: Action;
@@ -70,14 +70,14 @@ export interface RecordedDecision {
 /** Replays the most recent recorded decisions against this set and reports those that would change. */
 export function shadowPolicy({ set }: LoadedPolicy, files: PolicyFiles, max: number = REPLAYED_MAX, upTo?: number): ShadowReport {
   const recorded = files.decisions(Math.min(max, REPLAYED_MAX), upTo) as readonly RecordedDecision[];
-  const own = new Set(recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id));
+  const allowedByHostRules = new Set(recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id));
   // Do not deny for an overdue policy review (`say` only reports it): it may not have been overdue when the decision was made.
-  const gate = createGate({ set, overdue: 'say', granted: ({ id }) => own.has(id) });
+  const gate = createGate({ set, overdue: 'say', granted: ({ id }) => allowedByHostRules.has(id) });
   const differences = recorded.flatMap(({ action, verdict, reason }) => {
     const full = gate.explain(action);
     if (full.decision.verdict === verdict) return [];
     const { id, name, principal } = action;
-    return [{ id, name, principal, before: `${verdict} ${reason}`, after: verdictOf(full), policies: full.policies }];
+    return [{ id, name, principal, before: `${verdict} ${reason}`, after: formatVerdict(full), policies: full.policies }];
   });
   return { replayed: recorded.length, changed: differences.length, differences: differences.slice(0, SHOWN_MAX) };
 }

@@ -6,7 +6,7 @@
 import { ruleGate } from '../../core/host/index.ts';
 import type { ContractChange } from '../../core/governance/index.ts';
 import { idSource } from '../../core/kernel/index.ts';
-import type { Room } from '../../core/ports/index.ts';
+import type { Actor } from '../../core/ports/index.ts';
 import { type Contract, makeEnvelope, sampleDocuments } from '../../core/protocol/index.ts';
 import { EPOCH, SimHost, simulate } from '../../runtime/simulation/index.ts';
 
@@ -14,41 +14,41 @@ const REALM = 'exchange';
 const DOCUMENTS_MAX = 40; // samples per contract and version, at the boundary values of its schema
 const REFUSED_MAX = 20;
 /** How long faults are injected, in milliseconds of virtual time. */
-const STORM = 60_000;
+const FAULT_PERIOD_MS = 60_000;
 
-export interface Exchanged {
+export interface ExchangeResult {
   readonly messages: number;
   /** Descriptions of the rejected messages (the first `REFUSED_MAX`) and of any other failure. */
   readonly refused: readonly string[];
 }
 
-export function exchangeContracts(changes: readonly ContractChange[], seed: string): Exchanged {
+export function exchangeContracts(changes: readonly ContractChange[], seed: string): ExchangeResult {
   const refused: string[] = [];
-  let [told, taken] = [0, 0];
+  let [sent, accepted] = [0, 0];
   if (changes.length === 0) return { messages: 0, refused };
   const gate = ruleGate([{ kind: 'message', name: '*', principal: '*', verdict: 'allow', reason: 'rehearsed' }]);
-  const result = simulate({ seed, storm: STORM }, (simulation) => {
+  const result = simulate({ seed, storm: FAULT_PERIOD_MS }, (simulation) => {
     const ids = idSource('ca11e4000003', 1);
-    const open = (host: string, contracts: readonly Contract[], says: readonly Contract[]): SimHost => {
+    const open = (host: string, contracts: readonly Contract[], sentContracts: readonly Contract[]): SimHost => {
       const opened = new SimHost({
         simulation,
         realm: REALM,
         host,
-        rooms: [() => reader(contracts)],
+        rooms: [() => sinkActor(contracts)],
         table: new Map(),
         gate,
-        onAcknowledged: () => void (taken += 1),
+        onAcknowledged: () => void (accepted += 1),
         onRefused: ({ type, data }, { detail }) => {
           if (refused.length < REFUSED_MAX) refused.push(`${type} ${JSON.stringify(data).slice(0, 200)}: ${detail}`);
         },
       });
       opened.start();
       const audience = `host:${REALM}/${host}`;
-      for (const contract of says)
+      for (const contract of sentContracts)
         for (const data of sampleDocuments(contract.schema, DOCUMENTS_MAX)) {
-          told += 1;
-          const spoken = { id: ids.next(), source: `agent:${REALM}/other`, time: simulation.now + EPOCH, subject: '', audience };
-          opened.send(makeEnvelope(contract, data, { ...spoken, approvals: [`told@${gate.policy}`] }));
+          sent += 1;
+          const headers = { id: ids.next(), source: `agent:${REALM}/other`, time: simulation.now + EPOCH, subject: '', audience };
+          opened.send(makeEnvelope(contract, data, { ...headers, approvals: [`told@${gate.policy}`] }));
         }
       return opened;
     };
@@ -61,12 +61,12 @@ export function exchangeContracts(changes: readonly ContractChange[], seed: stri
     };
   });
   refused.push(...result.violations.map(({ checker, detail }) => `${checker}: ${detail}`));
-  if (refused.length === 0 && taken < told) refused.push(`${told - taken} of ${told} messages were never accepted`);
-  return { messages: told, refused };
+  if (refused.length === 0 && accepted < sent) refused.push(`${sent - accepted} of ${sent} messages were never accepted`);
+  return { messages: sent, refused };
 }
 
 /** An actor that accepts and stores every message of these contracts. */
-function reader(contracts: readonly Contract[]): Room {
+function sinkActor(contracts: readonly Contract[]): Actor {
   return {
     name: 'reader',
     recordVersion: 1,

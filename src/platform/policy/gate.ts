@@ -2,7 +2,7 @@
  * The policy gate of a running host, which allows or denies each message and effect under the active policy set. It follows
  * activations and rollbacks, and runs without the Cedar engine.
  */
-import { CATALOGUE, RELEASED_EDITIONS } from '../../core/contracts/index.ts';
+import { CATALOGUE, RELEASED_VERSIONS } from '../../core/contracts/index.ts';
 import {
   contractDocument,
   createGate,
@@ -28,13 +28,13 @@ export function openGate(files: PolicyFiles): Outcome<PolicyGate | null> {
   checkArgument('openGate', 'files', files, somePolicyFiles);
   const opened = openSet(files);
   if (!opened.ok) return opened;
-  return { ok: true, value: opened.value === null ? null : gateOf(files, opened.value) };
+  return { ok: true, value: opened.value === null ? null : recordingGate(files, opened.value) };
 }
 
 /** Reports a breach of a `halt_on_breach` limit. The halt rules decide whether it leads to a halt. */
-type Breached = (seen: Observed) => void;
+type BreachHandler = (seen: Observed) => void;
 
-function gateOf(files: PolicyFiles, set: PolicySet, granted?: (action: Action) => boolean, breached?: Breached): PolicyGate {
+function recordingGate(files: PolicyFiles, set: PolicySet, granted?: (action: Action) => boolean, breached?: BreachHandler): PolicyGate {
   const onDecision = (action: Action, { decision, policies, halt }: PolicyDecision): void => {
     files.recordDecision({ action, verdict: decision.verdict, reason: decision.reason, policies, policy: decision.policy });
     const detail = `${action.name} was beyond ${policies.join(', ')}`;
@@ -48,40 +48,40 @@ function gateOf(files: PolicyFiles, set: PolicySet, granted?: (action: Action) =
  * The gate of a host: it allows what `ownWork` allows unless the active policy forbids it, and follows later activations.
  * Fails if the host uses contracts that the reviewers have not signed.
  */
-export function gateInForce(
+export function openActiveGate(
   files: PolicyFiles,
   ownWork: Gate,
-  spoken: () => readonly Contract[],
-  breached?: Breached,
+  usedContracts: () => readonly Contract[],
+  breached?: BreachHandler,
 ): Outcome<Gate> {
   const opened = openSet(files);
   if (!opened.ok) return opened;
   const contracts = opened.value?.contracts ?? [];
-  const unseen = contracts.length === 0 ? [] : unreviewedContracts(contracts, spoken(), isOwn, succeeds);
-  if (unseen.length > 0) {
-    const details = unseen.map((one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`);
+  const unreviewed = contracts.length === 0 ? [] : unreviewedContracts(contracts, usedContracts(), isBuiltIn, isBuiltInUpgrade);
+  if (unreviewed.length > 0) {
+    const details = unreviewed.map((one) => `${one.type}: ${files.putUnreviewed(one.type, contractDocument(one))}`);
     const next = 'copy these files into policy/contracts; then two reviewers run skein policy activate --key FILE';
     return refuse('policy', 'this host uses contracts that two reviewers have not signed', details, next);
   }
-  return { ok: true, value: new GateInForce(files, ownWork, opened.value, breached) };
+  return { ok: true, value: new ActivePolicyGate(files, ownWork, opened.value, breached) };
 }
 
-const LOOK_MS = 100; // the longest delay before a host sees a new active policy
+const REFRESH_MS = 100; // the longest delay before a host sees a new active policy
 
-class GateInForce implements SelectiveGate {
+class ActivePolicyGate implements SelectiveGate {
   readonly #files: PolicyFiles;
   readonly #ownWork: Gate;
-  readonly #breached: Breached | undefined;
+  readonly #breached: BreachHandler | undefined;
   #gate: SelectiveGate;
   #version: string;
-  #lookedAt = performance.now();
+  #checkedAt = performance.now();
 
-  constructor(files: PolicyFiles, ownWork: Gate, set: PolicySet | null, breached?: Breached) {
+  constructor(files: PolicyFiles, ownWork: Gate, set: PolicySet | null, breached?: BreachHandler) {
     this.#breached = breached;
     this.#files = files;
     this.#ownWork = ownWork;
     this.#version = policyVersion(files.home);
-    this.#gate = this.#under(set);
+    this.#gate = this.#gateFor(set);
   }
 
   /**
@@ -89,36 +89,36 @@ class GateInForce implements SelectiveGate {
    * it.
    */
   get policy(): string {
-    return this.#current(2 * LOOK_MS).policy;
+    return this.#current(2 * REFRESH_MS).policy;
   }
 
   decide(action: Action): Decision {
-    return this.#current(LOOK_MS).decide(action);
+    return this.#current(REFRESH_MS).decide(action);
   }
 
   appliesTo(action: Pick<PolicyAction, 'kind' | 'name' | 'approvalsOnly'>): boolean {
-    return this.#current(LOOK_MS).appliesTo(action);
+    return this.#current(REFRESH_MS).appliesTo(action);
   }
 
   /** The gate of the active set. Checks the policy ledger for changes if the last check is at least `age` ms old. */
   #current(age: number): SelectiveGate {
     const now = performance.now();
-    if (now - this.#lookedAt < age) return this.#gate;
-    this.#lookedAt = now;
+    if (now - this.#checkedAt < age) return this.#gate;
+    this.#checkedAt = now;
     const version = policyVersion(this.#files.home);
     if (version === this.#version) return this.#gate;
     this.#version = version;
     const opened = openSet(this.#files);
-    return (this.#gate = opened.ok ? this.#under(opened.value) : UNTRUSTED);
+    return (this.#gate = opened.ok ? this.#gateFor(opened.value) : UNTRUSTED);
   }
 
-  #under(set: PolicySet | null): SelectiveGate {
+  #gateFor(set: PolicySet | null): SelectiveGate {
     const granted = (action: Action): boolean => this.#ownWork.decide(action).verdict === 'allow';
-    return set === null ? this.#unruled() : gateOf(this.#files, set, granted, this.#breached);
+    return set === null ? this.#gateWithoutPolicy() : recordingGate(this.#files, set, granted, this.#breached);
   }
 
   /** The gate while no set is active. It still records effects, so that the first set can be shadow-tested against them. */
-  #unruled(): SelectiveGate {
+  #gateWithoutPolicy(): SelectiveGate {
     const { policy } = this.#ownWork;
     return {
       policy,
@@ -143,7 +143,7 @@ const UNTRUSTED: SelectiveGate = {
 };
 
 /** Whether this is one of Skein's built-in contracts. */
-const isOwn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
+const isBuiltIn = ({ type, hash }: Contract): boolean => CATALOGUE.some(([, own]) => own.type === type && own.hash === hash);
 
 /** Whether a built-in contract replaces a version from an earlier release, which needs no new review. */
-const succeeds = (contract: Contract, reviewed: Contract): boolean => isOwn(contract) && RELEASED_EDITIONS.has(reviewed.hash);
+const isBuiltInUpgrade = (contract: Contract, reviewed: Contract): boolean => isBuiltIn(contract) && RELEASED_VERSIONS.has(reviewed.hash);

@@ -9,7 +9,7 @@ import { hex, type Json } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import type { SqliteStoreOptions } from '../../runtime/embedded/index.ts';
-import { witnessOf } from '../../runtime/embedded/places.ts';
+import { witnessPath } from '../../runtime/embedded/places.ts';
 import { readEntries } from '../../runtime/embedded/store/entries.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { readWitness } from '../../runtime/embedded/store/witness.ts';
@@ -41,13 +41,13 @@ export function policyVersion(home: string): string {
 
 /** Returns all entries, oldest first. Throws `StoreError` if the ledger fails verification. */
 export function readPolicyLedger(home: string): readonly PolicyEntry[] {
-  const [path, witness] = [policyStore(home), witnessOf(home)];
+  const [path, witness] = [policyStore(home), witnessPath(home)];
   if (!existsSync(path)) {
     if (readWitness(witness)?.logs.some(({ name }) => name === POLICY_LEDGER) !== true) return [];
     throw new StoreError('corrupt', `the policy ledger was countersigned, but ${path} is missing`);
   }
-  const [wrong] = verifyLedger(path, { witness }).findings;
-  if (wrong !== undefined) throw new StoreError('corrupt', wrong.detail);
+  const [finding] = verifyLedger(path, { witness }).findings;
+  if (finding !== undefined) throw new StoreError('corrupt', finding.detail);
   return readEntries(path).flatMap(({ header, body, index, leaf }) => {
     if (body === null || decodeLedgerHeader(header)?.kind !== 'config') return [];
     return [{ record: JSON.parse(Buffer.from(body).toString()) as ActivationRecord, entry: index, leaf: hex(leaf) }];
@@ -59,7 +59,7 @@ export function readPolicyLedger(home: string): readonly PolicyEntry[] {
  * first.
  */
 export function appendPolicy(home: string, record: ActivationRecord, after: number): Promise<boolean> {
-  const witness = { path: witnessOf(home), name: POLICY_LEDGER };
+  const witness = { path: witnessPath(home), name: POLICY_LEDGER };
   const options: SqliteStoreOptions = { path: policyStore(home), realm: POLICY_LEDGER, host: HOST, witness };
   return commitOnce(options, [], { ...record } as unknown as Json, () => readPolicyLedger(home).length === after);
 }

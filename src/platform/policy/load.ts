@@ -41,7 +41,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   checkArgument('loadPolicy', 'folder', folder, is.path);
   const read = await readPolicySources(folder);
   if (!read.ok) return refuse('missing', `cannot load policies from ${folder}`, read.problems, 'skein policy --help');
-  const { cedar: written, schema: types, packs: tomls, entities, reviewers: named, cases: files, contracts: said } = read.sources;
+  const { cedar: policySource, schema: types, packs: tomls, entities, reviewers: reviewersJson, cases: files, contracts: contractFiles } = read.sources;
   const problems: string[] = [];
   const packs = tomls.flatMap(({ file, toml }): readonly GuardrailPack[] => {
     const pack = readPack(toml);
@@ -51,23 +51,23 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   });
   const cases = readCases(files, now);
   if (!cases.ok) problems.push(...cases.problems.map((each) => `tests/${each}`));
-  const contracts = said.flatMap(({ file, json }): readonly Contract[] => {
+  const contracts = contractFiles.flatMap(({ file, json }): readonly Contract[] => {
     const one = readContract(json);
     if (!one.ok) problems.push(`contracts/${file}: ${one.problem}`);
     return one.ok ? [one.contract] : [];
   });
-  const reviewers = Array.isArray(named) && named.length === 0 ? null : readReviewers(named);
+  const reviewers = Array.isArray(reviewersJson) && reviewersJson.length === 0 ? null : readReviewers(reviewersJson);
   if (reviewers?.ok === false) problems.push(`reviewers.json: ${reviewers.problem}`);
   const engine = cedarEngine();
-  const parsed = engine.parse(`${written.text}\n${guardrailPolicies(packs)}`);
+  const parsed = engine.parse(`${policySource.text}\n${guardrailPolicies(packs)}`);
   const schemaRead = engine.schemaJson(types.text);
   if (!parsed.ok)
     problems.push(
-      ...parsed.problems.map(({ policy, message, line }) => `${line === null ? policy : written.at(line)}: ${message}`),
+      ...parsed.problems.map(({ policy, message, line }) => `${line === null ? policy : policySource.at(line)}: ${message}`),
     );
   if (!schemaRead.ok)
     problems.push(...schemaRead.problems.map(({ message, line }) => `${line === null ? 'schema' : types.at(line)}: ${message}`));
-  if (!parsed.ok || !schemaRead.ok || !cases.ok) return broken(folder, problems);
+  if (!parsed.ok || !schemaRead.ok || !cases.ok) return invalidPolicySet(folder, problems);
   problems.push(...engine.validate(parsed.policies, types.text).map(({ policy, message }) => `${policy}: ${message}`));
   problems.push(...misplacedApprovals(parsed.policies));
   const reviewerList = reviewers?.ok === true ? reviewers.reviewers : [];
@@ -76,7 +76,7 @@ export async function loadPolicy(folder: string, now: number): Promise<Outcome<L
   if (!made.ok) problems.push(...made.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
   else problems.push(...entityTypeErrors(made.set).map((error) => `entities.json: ${error}`));
   problems.push(...packs.flatMap((pack) => reviewProblem(pack, now)));
-  if (problems.length > 0 || !made.ok) return broken(folder, problems);
+  if (problems.length > 0 || !made.ok) return invalidPolicySet(folder, problems);
   const notes = reviewerList.length === 0 ? [`no reviewers.json: this set cannot be activated`] : [];
   for (const name of read.sources.empty) notes.push(`${name} has no rule, so it permits and forbids nothing`);
   for (const { message } of engine.checkEntities(entities, schemaRead.json))
@@ -113,7 +113,7 @@ function reviewProblem(pack: GuardrailPack, now: number): readonly string[] {
   return [`${name}: its review was due ${day(reviewDue(pack))}: ${owner} must review it and update last_review`];
 }
 
-function broken(folder: string, problems: readonly string[]): Outcome<never> {
-  const words = problems.length === 1 ? '1 error' : `${problems.length} errors`;
-  return refuse('refused', `${folder}: ${words} in the policy set`, problems, 'fix the errors, then run skein policy check');
+function invalidPolicySet(folder: string, problems: readonly string[]): Outcome<never> {
+  const errorCount = problems.length === 1 ? '1 error' : `${problems.length} errors`;
+  return refuse('refused', `${folder}: ${errorCount} in the policy set`, problems, 'fix the errors, then run skein policy check');
 }

@@ -2,7 +2,7 @@
 export { activatePolicy, type ActivationReport, rollbackPolicy } from './activate.ts';
 export { compareWithEngine } from './comparison.ts';
 export { COVERAGE_MIN, shadowPolicy, type ShadowReport, testPolicy, type TestReport } from './evaluate.ts';
-export { decidedCase, explainCases, type PolicyExplanation } from './explain.ts';
-export { gateInForce, openGate } from './gate.ts';
+export { findDecidedCase, explainCases, type PolicyExplanation } from './explain.ts';
+export { openActiveGate, openGate } from './gate.ts';
 export { type LoadedPolicy, loadPolicy } from './load.ts';
-export { policyFiles, policyOnRecord, policyState, type PolicyState, reviewersInForce } from './state.ts';
+export { policyFiles, activePolicyReference, policyState, type PolicyState, activeReviewers } from './state.ts';

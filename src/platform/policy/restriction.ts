@@ -5,12 +5,12 @@
  */
 import { readFileSync } from 'node:fs';
 import { createGate, makePolicySet, type PolicyGate } from '../../core/governance/index.ts';
-import { messageOf, nearest } from '../../core/kernel/index.ts';
+import { errorMessage, nearest } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { cedarEngine, type CedarPolicy, type CedarProblem } from '../../runtime/embedded/index.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
-import { type CedarRecord, type CedarType, cedarTypeOf } from './contract-schema.ts';
+import { type CedarRecord, type CedarType, toCedarType } from './contract-schema.ts';
 
 /** The messages, senders, receivers and handlers that the policy can refer to. */
 export interface Vocabulary {
@@ -46,7 +46,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     text = isFile ? readFileSync(source, 'utf8') : source;
   } catch (error) {
     const next = "pass Cedar text, or a file such as new URL('policy.cedar', import.meta.url)";
-    return refuse('missing', `cannot read the policy of ${owner}`, [messageOf(error)], next);
+    return refuse('missing', `cannot read the policy of ${owner}`, [errorMessage(error)], next);
   }
   const invalid = (problems: readonly string[]): Outcome<never> =>
     refuse(
@@ -66,7 +66,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     ]);
   const mistakes = policies.flatMap((policy) => findMistakes(policy, vocabulary).map((mistake) => `${policy.id}: ${mistake}`));
   if (mistakes.length > 0) return invalid(mistakes);
-  const schema = schemaOf(vocabulary);
+  const schema = buildCedarSchema(vocabulary);
   const problems = engine.validate(policies, schema);
   if (problems.length > 0) return invalid(problems.map(explainProblem));
   const made = makePolicySet({ policies, schema, packs: [], entities: [], reviewers: [], contracts: [] });
@@ -74,7 +74,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   return { ok: true, value: createGate({ set: made.set, granted: () => true }) };
 }
 
-function schemaOf({ messages, handlers }: Vocabulary): object {
+function buildCedarSchema({ messages, handlers }: Vocabulary): object {
   const record = (attributes: CedarRecord['attributes']): CedarRecord => ({ type: 'Record', attributes });
   const optional = (name: string, type: CedarType | null): CedarRecord['attributes'] => (type === null ? {} : { [name]: type });
   const action = (input: CedarRecord): object => {
@@ -83,11 +83,11 @@ function schemaOf({ messages, handlers }: Vocabulary): object {
   };
   const actions = [
     ...messages.map(({ contract }) => {
-      const type = cedarTypeOf([contract.schema]);
+      const type = toCedarType([contract.schema]);
       return [contract.type, action(type?.type === 'Record' ? type : record(optional('value', type)))] as const;
     }),
     ...handlers.map(({ activity, inputs }) => {
-      const data = optional('data', cedarTypeOf(inputs.map(({ schema }) => schema)));
+      const data = optional('data', toCedarType(inputs.map(({ schema }) => schema)));
       return [`do ${activity}`, action(record({ message: record({ type: { type: 'String' }, ...data }) }))] as const;
     }),
   ];

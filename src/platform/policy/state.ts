@@ -43,7 +43,7 @@ export function policyState(files: PolicyFiles): Outcome<PolicyState> {
   try {
     const changes = readPolicyLedger(files.home);
     const records = changes.map(({ record }) => record);
-    const history: History = replayActivations(records, (hash) => reviewersOf(files, hash), PRIMITIVES);
+    const history: History = replayActivations(records, (hash) => storedReviewers(files, hash), PRIMITIVES);
     if (!history.ok) return untrusted(history.problem);
     if (history.active !== null && storedSet(files, history.active) === null)
       return untrusted(`${SET_LOST} ${history.active.slice(0, 12)}`);
@@ -66,17 +66,17 @@ function untrusted(problem: string): Outcome<never> {
  * Identifies the active set and its activation, for a run's ledger. Returns null if none is active or the policy ledger cannot be
  * trusted.
  */
-export function policyOnRecord(repository: string): { readonly set: string; readonly activation: string } | null {
+export function activePolicyReference(repository: string): { readonly set: string; readonly activation: string } | null {
   const state = policyState(policyFiles(repository));
   const last = state.ok ? state.value.changes.at(-1) : undefined;
   return last === undefined ? null : { set: last.record.policy, activation: last.leaf };
 }
 
 /** The reviewers of the active set. */
-export function reviewersInForce(files: PolicyFiles): Outcome<readonly Reviewer[]> {
+export function activeReviewers(files: PolicyFiles): Outcome<readonly Reviewer[]> {
   const state = policyState(files);
   if (!state.ok) return state;
-  const reviewers = state.value.active === null ? null : reviewersOf(files, state.value.active);
+  const reviewers = state.value.active === null ? null : storedReviewers(files, state.value.active);
   if (reviewers !== null) return { ok: true, value: reviewers };
   return refuse(
     'policy',
@@ -86,7 +86,7 @@ export function reviewersInForce(files: PolicyFiles): Outcome<readonly Reviewer[
   );
 }
 
-export function reviewersOf(files: PolicyFiles, hash: string): readonly Reviewer[] | null {
+export function storedReviewers(files: PolicyFiles, hash: string): readonly Reviewer[] | null {
   return storedSet(files, hash)?.reviewers ?? null;
 }
 

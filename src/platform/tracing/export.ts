@@ -4,7 +4,7 @@
  */
 import { hostname } from 'node:os';
 import type * as Sdk from '@opentelemetry/sdk-trace';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { type Attributes, flushSpans, isTracing } from './spans.ts';
 
 const PACKAGES = ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'];
@@ -20,9 +20,9 @@ type Warn = (detail: string) => void;
 export async function startTraceExport(resource: Attributes, warn: Warn): Promise<() => Promise<void>> {
   let exporter: Sdk.SpanExporter | undefined;
   try {
-    if (!isTracing() && isAskedFor()) exporter = await register(resource, warn);
+    if (!isTracing() && isExportRequested()) exporter = await registerProvider(resource, warn);
   } catch (error) {
-    warn(`traces are not exported: ${messageOf(error)}`);
+    warn(`traces are not exported: ${errorMessage(error)}`);
   }
   return async () => {
     if (!isTracing()) return;
@@ -37,7 +37,7 @@ export async function startTraceExport(resource: Attributes, warn: Warn): Promis
 }
 
 /** Whether the variables request an export. Throws if they name an exporter, a protocol or an endpoint that is not supported. */
-function isAskedFor(): boolean {
+function isExportRequested(): boolean {
   const exporters = variable('TRACES_EXPORTER')
     ?.toLowerCase()
     .split(/\s*,\s*/);
@@ -54,7 +54,7 @@ function isAskedFor(): boolean {
   return true;
 }
 
-async function register(defaults: Attributes, warn: Warn): Promise<Sdk.SpanExporter> {
+async function registerProvider(defaults: Attributes, warn: Warn): Promise<Sdk.SpanExporter> {
   const [api, hooks, core, otlp, resources, sdk] = await Promise.all([
     import('@opentelemetry/api'),
     import('@opentelemetry/context-async-hooks'),
@@ -81,20 +81,20 @@ async function register(defaults: Attributes, warn: Warn): Promise<Sdk.SpanExpor
   const exporter = new otlp.OTLPTraceExporter();
   const processor = new sdk.BatchSpanProcessor({
     exporter,
-    maxQueueSize: countOf('BSP_MAX_QUEUE_SIZE', 2_048, warn),
-    maxExportBatchSize: countOf('BSP_MAX_EXPORT_BATCH_SIZE', 512, warn),
-    scheduledDelayMillis: countOf('BSP_SCHEDULE_DELAY', 5_000, warn),
-    exportTimeoutMillis: countOf('BSP_EXPORT_TIMEOUT', 30_000, warn),
+    maxQueueSize: readCountVariable('BSP_MAX_QUEUE_SIZE', 2_048, warn),
+    maxExportBatchSize: readCountVariable('BSP_MAX_EXPORT_BATCH_SIZE', 512, warn),
+    scheduledDelayMillis: readCountVariable('BSP_SCHEDULE_DELAY', 5_000, warn),
+    exportTimeoutMillis: readCountVariable('BSP_EXPORT_TIMEOUT', 30_000, warn),
   });
   api.context.setGlobalContextManager(new hooks.AsyncLocalStorageContextManager());
   api.propagation.setGlobalPropagator(new core.W3CTraceContextPropagator());
   api.trace.setGlobalTracerProvider(
-    new sdk.TracerProvider({ resource, sampler: samplerOf(sdk, warn), spanProcessors: [processor] }),
+    new sdk.TracerProvider({ resource, sampler: createSampler(sdk, warn), spanProcessors: [processor] }),
   );
   return exporter;
 }
 
-function samplerOf(sdk: typeof Sdk, warn: Warn): Sdk.Sampler {
+function createSampler(sdk: typeof Sdk, warn: Warn): Sdk.Sampler {
   const name = variable('TRACES_SAMPLER')?.toLowerCase() ?? 'parentbased_always_on';
   const [, parentBased, kind] = /^(parentbased_)?(always_on|always_off|traceidratio)$/.exec(name) ?? [];
   if (kind === undefined) warn(`OTEL_TRACES_SAMPLER=${name} is not supported: using parentbased_always_on`);
@@ -107,7 +107,7 @@ function samplerOf(sdk: typeof Sdk, warn: Warn): Sdk.Sampler {
   return kind !== undefined && parentBased === undefined ? root : new sdk.ParentBasedSampler({ root });
 }
 
-function countOf(name: string, fallback: number, warn: Warn): number {
+function readCountVariable(name: string, fallback: number, warn: Warn): number {
   const text = variable(name) ?? String(fallback);
   if (/^[1-9]\d{0,8}$/.test(text)) return Number(text);
   warn(`OTEL_${name} must be a positive whole number: using ${fallback}`);
@@ -125,7 +125,7 @@ function variable(name: string): string | undefined {
 function describe(thrown: unknown): string {
   const error: unknown = Array.isArray(thrown) ? thrown[0] : thrown;
   const { message, code } = Object(error) as { readonly message?: string; readonly code?: string | number };
-  return message || code?.toString() || messageOf(error);
+  return message || code?.toString() || errorMessage(error);
 }
 
 function throttled(warn: Warn): Warn {

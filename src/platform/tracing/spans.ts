@@ -4,7 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import type * as Otel from '@opentelemetry/api';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 
 /** The global under which every 1.x copy of the API registers its provider. Reading it needs no import. */
@@ -44,7 +44,7 @@ export function isTracing(): boolean {
 /** The context of the active span, if there is one. */
 export function activeTrace(): TraceContext {
   const span = load()?.api.trace.getActiveSpan();
-  return span === undefined ? NO_TRACE : contextOf(span);
+  return span === undefined ? NO_TRACE : toTraceContext(span);
 }
 
 /**
@@ -92,7 +92,7 @@ export function failWith(span: Span, thrown: unknown): void {
   } catch {
     // `instanceof` throws for a revoked proxy. Keep the fallback type.
   }
-  span.fail(type, messageOf(thrown));
+  span.fail(type, errorMessage(thrown));
 }
 
 class ApiSpan implements Span {
@@ -107,7 +107,7 @@ class ApiSpan implements Span {
   }
 
   get context(): TraceContext {
-    return contextOf(this.#span);
+    return toTraceContext(this.#span);
   }
 
   set(attributes: Attributes): void {
@@ -134,7 +134,7 @@ class ApiSpan implements Span {
   }
 }
 
-function contextOf(span: Otel.Span): TraceContext {
+function toTraceContext(span: Otel.Span): TraceContext {
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();
   return parseTrace(`00-${traceId}-${spanId}-0${(traceFlags & 0xf).toString(16)}`, traceState?.serialize());
 }
@@ -154,6 +154,6 @@ function load(): Loaded | null {
 }
 
 function warnOnce(error: unknown): void {
-  if (!hasWarned) process.emitWarning(`tracing failed: ${messageOf(error)}`, 'SkeinWarning');
+  if (!hasWarned) process.emitWarning(`tracing failed: ${errorMessage(error)}`, 'SkeinWarning');
   hasWarned = true;
 }

@@ -4,16 +4,16 @@
  * cancellation or timeout, the outcome is delayed until the function has stopped, for at most `graceMs`, so that its workspace
  * and concurrency slot are free when the actor sees the outcome. Policy is checked elsewhere.
  */
-import { assert, copyJson, messageOf, type Millis, PassingMap } from '../../core/kernel/index.ts';
+import { assert, copyJson, errorMessage, type Millis, HighChurnMap } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
 import { Bulkhead } from '../../core/structures/index.ts';
-import { ActivityError, type ActivityFunction, type ActivityIo, blameless, InterruptedError } from './activity.ts';
+import { ActivityError, type ActivityFunction, type ActivityIo, rejectOnInterruption, InterruptedError } from './activity.ts';
 import type { Blobs } from './blobs.ts';
 import { callAt, embeddedClock } from './clock.ts';
 import type { Exec } from './exec.ts';
 import type { PureThread } from './pure.ts';
 
-const AT_ONCE = 64; // default concurrency per activity name; only a flood guard, because the run's actor limits processes itself
+const DEFAULT_CONCURRENCY = 64; // default concurrency per activity name; only a flood guard, because the run's actor limits processes itself
 const QUEUE_MAX = 4096; // per activity name; twice the number of tasks in the largest plan
 const OUTCOME_BYTES_MAX = 1024 * 1024; // enough for a probe result that lists 500 tasks
 const DETAIL_CHARS_MAX = 4096;
@@ -54,22 +54,22 @@ interface Attempt {
 export function embeddedActivities(options: ActivitiesOptions): Activities {
   const clock = embeddedClock();
   const now = options.now ?? ((): Millis => clock.now());
-  const exec = blameless(options.exec);
-  const live = new PassingMap<string, Attempt>();
+  const exec = rejectOnInterruption(options.exec);
+  const live = new HighChurnMap<string, Attempt>();
   /** One bulkhead (a concurrency limit with a queue) per name, so that an activity that hangs cannot starve the others. */
   const bulkheads = new Map<string, Bulkhead<Attempt>>();
 
-  const bulkheadOf = (name: string): Bulkhead<Attempt> => {
+  const getBulkhead = (name: string): Bulkhead<Attempt> => {
     let bulkhead = bulkheads.get(name);
     if (bulkhead === undefined)
-      bulkheads.set(name, (bulkhead = new Bulkhead(() => options.atOnce?.[name] ?? AT_ONCE, QUEUE_MAX)));
+      bulkheads.set(name, (bulkhead = new Bulkhead(() => options.atOnce?.[name] ?? DEFAULT_CONCURRENCY, QUEUE_MAX)));
     return bulkhead;
   };
 
   const finish = (attempt: Attempt, outcome: Outcome): void => {
     attempt.disarm();
     attempt.isOver = true;
-    if (attempt.successor === null) live.delete(keyOf(attempt.request));
+    if (attempt.successor === null) live.delete(attemptKey(attempt.request));
     else admit(attempt.successor);
     attempt.done(outcome);
   };
@@ -77,8 +77,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
   const admit = (attempt: Attempt): void => {
     const { name, kind } = attempt.request;
     const known = Object.hasOwn(options.table, name) || (kind === 'pure' && options.pure !== undefined);
-    attempt.decided ??= known ? (bulkheadOf(name).wait(attempt) ? null : crowded(name)) : unknown(options.table, name);
-    if (attempt.decided === null) next(name);
+    attempt.decided ??= known ? (getBulkhead(name).enqueue(attempt) ? null : queueFullOutcome(name)) : unknownActivityOutcome(options.table, name);
+    if (attempt.decided === null) startQueued(name);
     else setImmediate(finish, attempt, attempt.decided);
   };
 
@@ -87,7 +87,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     if (attempt.decided !== null) return;
     attempt.decided = outcome;
     attempt.disarm();
-    if (bulkheads.get(attempt.request.name)?.giveUp(attempt) === true) return void setImmediate(finish, attempt, outcome);
+    if (bulkheads.get(attempt.request.name)?.removeWaiting(attempt) === true) return void setImmediate(finish, attempt, outcome);
     attempt.onStop?.();
     attempt.abort.abort();
   };
@@ -111,15 +111,15 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
     });
   };
 
-  const next = (name: string): void => {
-    const bulkhead = bulkheadOf(name);
+  const startQueued = (name: string): void => {
+    const bulkhead = getBulkhead(name);
     for (let attempt = bulkhead.enter(); attempt !== null; attempt = bulkhead.enter()) {
       const entered = attempt;
       run(entered, (outcome) => {
         bulkhead.leave();
         // Deferred, so that an exception in the host does not reject the function's promise.
         setImmediate(finish, entered, outcome);
-        next(name);
+        startQueued(name);
       });
     }
     if (bulkhead.isEmpty) bulkheads.delete(name);
@@ -154,9 +154,9 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       let outcome: Outcome | null = null;
       try {
         if (attempt.decided === null)
-          outcome = outcomeOf(request.name, await perform(request.payload, io), options.resultBytesMax);
+          outcome = resultToOutcome(request.name, await perform(request.payload, io), options.resultBytesMax);
       } catch (error) {
-        outcome = failureOf(error);
+        outcome = errorToOutcome(error);
       }
       end(outcome);
     };
@@ -166,7 +166,7 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
 
   return {
     start(request, done) {
-      const key = keyOf(request);
+      const key = attemptKey(request);
       const earlier = live.get(key);
       if (earlier?.decided === null)
         assert(
@@ -189,27 +189,27 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       setDeadline(attempt, request.deadline);
     },
     cancel(room, key, fence) {
-      const attempt = live.get(keyOf({ room, key, fence }));
+      const attempt = live.get(attemptKey({ room, key, fence }));
       if (attempt !== undefined) stop(attempt, { status: 'cancelled', detail: 'stopped before it finished' });
     },
   };
 }
 
-function keyOf({ room, key, fence }: { readonly room: string; readonly key: string; readonly fence: number }): string {
+function attemptKey({ room, key, fence }: { readonly room: string; readonly key: string; readonly fence: number }): string {
   return `${room}\0${key}\0${fence}`;
 }
 
-function unknown(table: ActivityTable, name: string): Outcome {
+function unknownActivityOutcome(table: ActivityTable, name: string): Outcome {
   const detail = `unknown activity "${name}"; available activities: ${Object.keys(table).join(', ')}`;
   return { status: 'failed', retryable: false, detail };
 }
 
-function crowded(name: string): Outcome {
+function queueFullOutcome(name: string): Outcome {
   const detail = `the queue of activity ${name} is full (${QUEUE_MAX} waiting): try again later`;
   return { status: 'refused', refusal: { reason: 'overloaded', detail } };
 }
 
-function outcomeOf(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): Outcome {
+function resultToOutcome(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): Outcome {
   try {
     const copy = copyJson(value ?? null, `the result of ${name}`);
     const bytes = Buffer.byteLength(JSON.stringify(copy));
@@ -217,13 +217,13 @@ function outcomeOf(name: string, value: unknown, bytesMax = OUTCOME_BYTES_MAX): 
     const detail = `${name} returned ${bytes} bytes of JSON, the limit is ${bytesMax}: store large data in a blob`;
     return { status: 'failed', retryable: false, detail };
   } catch (error) {
-    return failureOf(error);
+    return errorToOutcome(error);
   }
 }
 
 /** Converts an error thrown by an activity function to an outcome. */
-export function failureOf(error: unknown): Outcome {
-  const detail = messageOf(error).slice(0, DETAIL_CHARS_MAX);
+export function errorToOutcome(error: unknown): Outcome {
+  const detail = errorMessage(error).slice(0, DETAIL_CHARS_MAX);
   try {
     if (error instanceof InterruptedError) return { status: 'cancelled', detail };
     if (!(error instanceof ActivityError)) return { status: 'failed', retryable: false, detail };

@@ -43,7 +43,7 @@ export class InterruptedError extends ActivityError {
  * Wraps `exec` so that it rejects when a program was interrupted, or could not start, for an external reason. This keeps callers
  * from mistaking an interrupted check or agent for one that failed.
  */
-export function blameless(exec: Exec): Exec {
+export function rejectOnInterruption(exec: Exec): Exec {
   return async (argv, options) => {
     const result = await exec(argv, options);
     if (result.retryable !== true) return result;

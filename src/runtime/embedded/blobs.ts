@@ -6,10 +6,10 @@ import { createHash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { mkdir, readFile, utimes } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { messageOf, StorageError } from '../../core/kernel/errors.ts';
+import { errorMessage, StorageError } from '../../core/kernel/errors.ts';
 import type { BlobRef } from '../../core/ports/index.ts';
 import { syncPath, writeAtomic } from './atomic-file.ts';
-import { DataKey, dataKeyOf } from './store/encryption.ts';
+import { DataKey, loadDataKey } from './store/encryption.ts';
 
 /** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {
@@ -36,18 +36,18 @@ export function fileBlobs(directory: string): Blobs {
   return {
     async put(content) {
       const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
-      const sha256 = hashOf(bytes);
+      const sha256 = sha256Hex(bytes);
       try {
-        await write(blobPath(directory, sha256), bytes, keyOf(directory));
+        await write(blobPath(directory, sha256), bytes, encryptionKeyFor(directory));
       } catch (error) {
-        throw new StorageError(`cannot store ${bytes.length} bytes in ${directory}: ${messageOf(error)}`, { cause: error });
+        throw new StorageError(`cannot store ${bytes.length} bytes in ${directory}: ${errorMessage(error)}`, { cause: error });
       }
       return { sha256, bytes: bytes.length };
     },
     async get(ref) {
       if (ref.bytes <= SYNC_BYTES_MAX) return readBlobSync(directory, ref);
       const path = blobPath(directory, ref.sha256);
-      return verified(directory, ref, await readFile(path).catch((error: unknown) => unreadable(path, error)));
+      return decryptAndVerify(directory, ref, await readFile(path).catch((error: unknown) => throwReadError(path, error)));
     },
   };
 }
@@ -59,18 +59,18 @@ export function readBlobSync(directory: string, ref: BlobRef): Buffer {
   try {
     bytes = readFileSync(path);
   } catch (error) {
-    unreadable(path, error);
+    throwReadError(path, error);
   }
-  return verified(directory, ref, bytes);
+  return decryptAndVerify(directory, ref, bytes);
 }
 
-function keyOf(directory: string): DataKey | null {
-  return basename(directory) === BLOB_CACHE ? (cacheKey ??= new DataKey(randomBytes(32))) : dataKeyOf(dirname(directory));
+function encryptionKeyFor(directory: string): DataKey | null {
+  return basename(directory) === BLOB_CACHE ? (cacheKey ??= new DataKey(randomBytes(32))) : loadDataKey(dirname(directory));
 }
 
-function verified(directory: string, ref: BlobRef, stored: Buffer): Buffer {
-  const bytes = keyOf(directory)?.open(stored) ?? stored;
-  const found = hashOf(bytes);
+function decryptAndVerify(directory: string, ref: BlobRef, stored: Buffer): Buffer {
+  const bytes = encryptionKeyFor(directory)?.open(stored) ?? stored;
+  const found = sha256Hex(bytes);
   if (found === ref.sha256) return bytes;
   throw new StorageError(
     `blob ${blobPath(directory, ref.sha256)} is corrupt: its bytes hash to ${found}; restore it from a backup`,
@@ -80,10 +80,10 @@ function verified(directory: string, ref: BlobRef, stored: Buffer): Buffer {
   );
 }
 
-function unreadable(path: string, cause: unknown): never {
+function throwReadError(path: string, cause: unknown): never {
   if ((cause as NodeJS.ErrnoException).code === 'ENOENT')
     throw new StorageError(`blob ${path} is missing: restore it from a backup`, { code: 'blob-missing', cause });
-  throw new StorageError(`blob ${path} cannot be read: ${messageOf(cause)}`, { cause });
+  throw new StorageError(`blob ${path} cannot be read: ${errorMessage(cause)}`, { cause });
 }
 
 /** Writes a blob unless an intact copy exists. An existing file is touched, so that garbage collection sees the recent use. */
@@ -101,6 +101,6 @@ async function write(target: string, bytes: Uint8Array, key: DataKey | null): Pr
   await Promise.all([folder, dirname(folder), dirname(dirname(folder))].map(syncPath));
 }
 
-function hashOf(bytes: Uint8Array): string {
+function sha256Hex(bytes: Uint8Array): string {
   return createHash('sha256').update(bytes).digest('hex');
 }

@@ -1,8 +1,8 @@
 /** Registers a lazy loader for the schema validation library, so that a program that validates nothing never loads it. */
 import { createRequire } from 'node:module';
-import { provideChecking } from '../../core/protocol/schema.ts';
+import { provideValidatorLibrary } from '../../core/protocol/schema.ts';
 
-type Library = ReturnType<Parameters<typeof provideChecking>[0]>;
+type Library = ReturnType<Parameters<typeof provideValidatorLibrary>[0]>;
 
 export const schemaLibrary = (): Library => createRequire(import.meta.url)('typebox/schema') as Library;
-provideChecking(schemaLibrary);
+provideValidatorLibrary(schemaLibrary);

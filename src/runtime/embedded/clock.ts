@@ -19,21 +19,21 @@ export interface ClockOptions {
 export function embeddedClock(options: ClockOptions = {}): Clock {
   const wall = options.wall ?? Date.now;
   const monotonic = options.monotonic ?? ((): number => performance.now());
-  let ahead = (options.floor ?? 0) - monotonic(); // host time minus monotonic time; never decreases
+  let offset = (options.floor ?? 0) - monotonic(); // host time minus monotonic time; never decreases
   const now = (): Millis => {
-    const shown = wall(); // read first, or a pause between the two readings would advance host time permanently
+    const wallTime = wall(); // read first, or a pause between the two readings would advance host time permanently
     const reading = monotonic();
-    ahead = Math.max(ahead, shown - reading);
-    return Math.floor(reading + ahead);
+    offset = Math.max(offset, wallTime - reading);
+    return Math.floor(reading + offset);
   };
-  let wake = nothing;
-  let disarm = nothing;
+  let wake = noop;
+  let disarm = noop;
   return {
     now,
     monotonic: (): MonotonicMillis => monotonic(),
     wakeAt(at) {
       disarm();
-      disarm = at === null ? nothing : callAt(now, at, () => wake());
+      disarm = at === null ? noop : callAt(now, at, () => wake());
     },
     onWake(listener) {
       wake = listener;
@@ -41,7 +41,7 @@ export function embeddedClock(options: ClockOptions = {}): Clock {
   };
 }
 
-function nothing(): void {}
+function noop(): void {}
 
 /** Calls `wake` once, asynchronously and never before `at`. Returns a function that cancels the call. */
 export function callAt(now: () => Millis, at: Millis, wake: () => void): () => void {

@@ -5,16 +5,16 @@
 import { spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 
-const SAID_CHARS_MAX = 2000;
+const STDERR_CHARS_MAX = 2000;
 
 /** The two directions of a stream. For a socket they are the same object, and for a child process they are stdout and stdin. */
-export interface TwoWay {
+export interface TwoWayStream {
   readonly readable: Readable;
   readonly writable: Writable;
 }
 
 export interface CommandStream {
-  readonly stream: TwoWay;
+  readonly stream: TwoWayStream;
   /** Resolves with the last two lines of stderr once the command has exited. */
   readonly closed: Promise<string>;
   /** Kills the command and every process that its shell started. */
@@ -23,9 +23,9 @@ export interface CommandStream {
 
 export function commandStream(command: string): CommandStream {
   const child = spawn('/bin/sh', ['-c', command], { stdio: 'pipe', detached: true });
-  let said = '';
-  child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-SAID_CHARS_MAX)));
-  const closed = new Promise<string>((resolve) => child.on('close', () => resolve(said.trim().split('\n').slice(-2).join(', '))));
+  let stderr = '';
+  child.stderr.on('data', (chunk: Buffer) => (stderr = (stderr + chunk.toString()).slice(-STDERR_CHARS_MAX)));
+  const closed = new Promise<string>((resolve) => child.on('close', () => resolve(stderr.trim().split('\n').slice(-2).join(', '))));
   const close = (): Promise<string> => {
     child.stdout.destroy();
     try {

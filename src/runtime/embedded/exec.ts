@@ -105,7 +105,7 @@ export interface ExecResult {
 export type Exec = (argv: readonly string[], options: ExecOptions) => Promise<ExecResult>;
 
 /** Buffers a stream up to a limit. Beyond it, only the beginning and the end are kept. */
-export class Kept {
+export class HeadTailBuffer {
   readonly #max: number;
   readonly #head: Buffer[] = [];
   #headBytes = 0;
@@ -119,14 +119,14 @@ export class Kept {
 
   add(chunk: Buffer): void {
     this.total += chunk.length;
-    const room = Math.max(0, Math.ceil(this.#max / 2) - this.#headBytes);
-    if (room > 0) {
-      this.#head.push(chunk.subarray(0, room));
-      this.#headBytes += Math.min(room, chunk.length);
+    const headSpace = Math.max(0, Math.ceil(this.#max / 2) - this.#headBytes);
+    if (headSpace > 0) {
+      this.#head.push(chunk.subarray(0, headSpace));
+      this.#headBytes += Math.min(headSpace, chunk.length);
     }
-    if (chunk.length <= room) return;
-    this.#tail.push(chunk.subarray(room));
-    this.#tailBytes += chunk.length - room;
+    if (chunk.length <= headSpace) return;
+    this.#tail.push(chunk.subarray(headSpace));
+    this.#tailBytes += chunk.length - headSpace;
     if (this.#tailBytes > this.#max) this.#trim();
   }
 
@@ -152,8 +152,8 @@ export class Kept {
 export const direct: Exec = (argv, options) =>
   new Promise((resolve) => {
     const started = performance.now();
-    const stdout = new Kept(options.keepBytes);
-    const stderr = new Kept(options.keepBytes);
+    const stdout = new HeadTailBuffer(options.keepBytes);
+    const stderr = new HeadTailBuffer(options.keepBytes);
     let ended: ExecResult['ended'] | null = null;
     const child = spawn(argv[0]!, argv.slice(1), {
       cwd: options.cwd,
@@ -174,7 +174,7 @@ export const direct: Exec = (argv, options) =>
     options.signal?.addEventListener('abort', onAbort, { once: true });
     if (options.signal?.aborted === true) kill('cancelled');
     const take =
-      (kept: Kept, sink?: (chunk: Buffer) => void) =>
+      (kept: HeadTailBuffer, sink?: (chunk: Buffer) => void) =>
       (chunk: Buffer): void => {
         kept.add(chunk);
         sink?.(chunk);

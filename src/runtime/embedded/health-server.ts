@@ -20,21 +20,21 @@ const CONNECTIONS_MAX = 32; // enough for a scraper, a service manager and a few
 const REQUEST_MS_MAX = 5_000;
 
 /** Handles a health endpoint, also within a larger server. Returns false if the request is for something else. */
-export function answerHealth(
+export function handleHealthRequest(
   request: IncomingMessage,
   response: ServerResponse,
   metrics: () => string,
   readiness: () => Readiness,
 ): boolean {
-  const answer = (code: number, type: string, body: string): true => {
+  const respond = (code: number, type: string, body: string): true => {
     response.writeHead(code, { 'content-type': type, 'cache-control': 'no-store' }).end(body);
     return true;
   };
-  const json = (code: number, value: unknown): true => answer(code, 'application/json', `${JSON.stringify(value)}\n`);
+  const json = (code: number, value: unknown): true => respond(code, 'application/json', `${JSON.stringify(value)}\n`);
   if (request.method !== 'GET') return false;
   switch (request.url) {
     case '/metrics':
-      return answer(200, 'text/plain; version=0.0.4; charset=utf-8', metrics());
+      return respond(200, 'text/plain; version=0.0.4; charset=utf-8', metrics());
     case '/healthz':
       return json(200, { status: 'alive' }); // a hung process fails this check by not responding
     case '/readyz': {
@@ -51,7 +51,7 @@ export function serveHealth(port: number, metrics: () => string, readiness: () =
   const server = createGuardedServer({ host: '127.0.0.1', requestMsMax: REQUEST_MS_MAX }, (request, response) => {
     const refuse = (code: number, error: string): void => refuseInJson(response, code, error);
     if (request.method !== 'GET') return refuse(405, 'GET only');
-    if (!answerHealth(request, response, metrics, readiness))
+    if (!handleHealthRequest(request, response, metrics, readiness))
       refuse(404, 'not found: the endpoints are /metrics, /healthz and /readyz');
   });
   server.maxConnections = CONNECTIONS_MAX;
@@ -62,16 +62,16 @@ export function serveHealth(port: number, metrics: () => string, readiness: () =
 export function listen(server: Server, port: number, host: string): Promise<HealthServer> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
-      const words =
+      const problem =
         cause.code === 'EADDRINUSE'
           ? 'is in use: choose another port, or 0 for any free port'
           : `cannot be used: ${cause.message}`;
-      reject(new Error(`port ${port} of ${host} ${words}`));
+      reject(new Error(`port ${port} of ${host} ${problem}`));
     });
     server.listen(port, host, () => {
-      const { port: taken } = server.address() as { port: number };
+      const { port: boundPort } = server.address() as { port: number };
       resolve({
-        address: `http://${host.includes(':') ? `[${host}]` : host}:${taken}`,
+        address: `http://${host.includes(':') ? `[${host}]` : host}:${boundPort}`,
         close: () =>
           new Promise((done) => {
             server.close(() => done());

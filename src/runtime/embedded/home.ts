@@ -3,12 +3,12 @@ import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 /** Creates the state directory. An existing directory not named `.skein` belongs to the user, and is left unchanged. */
-export function makeHome(home: string): void {
-  const made = mkdirSync(home, { recursive: true }) !== undefined;
-  if (!made && basename(home) !== '.skein') return;
-  makePrivate(home);
+export function createStateDirectory(directory: string): void {
+  const made = mkdirSync(directory, { recursive: true }) !== undefined;
+  if (!made && basename(directory) !== '.skein') return;
+  makePrivate(directory);
   try {
-    writeFileSync(join(home, '.gitignore'), '*\n', { flag: 'wx' });
+    writeFileSync(join(directory, '.gitignore'), '*\n', { flag: 'wx' });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   }

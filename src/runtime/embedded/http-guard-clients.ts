@@ -19,7 +19,7 @@ export class Clients {
   }
 
   /** Returns the state of a client address. At the size limit, evicts the least recently used client. */
-  of(address: string): Client {
+  get(address: string): Client {
     const client = this.#byAddress.get(address) ?? new Client(this.#limits);
     this.#byAddress.delete(address);
     this.#byAddress.set(address, client);

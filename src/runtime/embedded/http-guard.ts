@@ -52,7 +52,7 @@ export function createGuardedServer(
   const names = new Set([publicUrl?.hostname ?? listening, listening, 'localhost', '127.0.0.1', '[::1]']);
   const clients = new Clients(requestsPerSecond, AUTHENTICATED_PER_SECOND);
 
-  function refusalOf(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
+  function checkRequest(request: IncomingMessage, response: ServerResponse): readonly [number, string] | null {
     const { origin, 'content-length': length } = request.headers;
     const authority = (request.headers.host ?? '').toLowerCase();
     // DNS rebinding: a site whose name was pointed at this address still sends its own name as the Host.
@@ -61,7 +61,7 @@ export function createGuardedServer(
     const own = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
     if (origin !== undefined && origin !== own && origin !== publicUrl?.origin)
       return [403, 'requests from the pages of other sites are not allowed'];
-    const client = clients.of(addressOf(request, options.behindProxy === true));
+    const client = clients.get(clientAddress(request, options.behindProxy === true));
     const credential = credentialOf(request);
     if (credential !== undefined) {
       const settle = client.attempt(credential);
@@ -77,9 +77,9 @@ export function createGuardedServer(
     return Number(length) > bodyBytesMax ? [413, `the request body exceeds ${bodyBytesMax} bytes`] : null;
   }
 
-  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async function handleRequest(request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
-      const refusal = refusalOf(request, response);
+      const refusal = checkRequest(request, response);
       if (refusal === null) return void (await listener(request, response));
       if (refusal[0] === 429) response.setHeader('retry-after', '2');
       refuse(response, ...refusal);
@@ -98,7 +98,7 @@ export function createGuardedServer(
       ? process.getBuiltinModule('node:http').createServer(limits)
       : process.getBuiltinModule('node:https').createServer({ ...limits, ...tls, handshakeTimeout: headersTimeout });
   server.maxConnections = CONNECTIONS_MAX;
-  server.on('request', (request: IncomingMessage, response: ServerResponse) => void answer(request, response));
+  server.on('request', (request: IncomingMessage, response: ServerResponse) => void handleRequest(request, response));
   return server;
 }
 
@@ -111,7 +111,7 @@ export function refuseInJson(response: ServerResponse, status: number, error: st
   response.writeHead(status, { 'content-type': 'application/json' }).end(`${JSON.stringify({ error })}\n`);
 }
 
-function addressOf({ headers, socket }: IncomingMessage, behindProxy: boolean): string {
+function clientAddress({ headers, socket }: IncomingMessage, behindProxy: boolean): string {
   // Use the last entry, which the proxy appended. The client can forge the earlier ones.
   const forwarded = behindProxy
     ? String(headers['x-forwarded-for'] ?? '')

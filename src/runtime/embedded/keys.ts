@@ -48,7 +48,7 @@ export function openKeys({ directory, host, ring, crypto }: KeysOptions): Keys {
 export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Array {
   let bytes: Uint8Array;
   try {
-    bytes = readSeed(path) ?? drawSeed(path, crypto);
+    bytes = readSeed(path) ?? generateSeed(path, crypto);
   } catch (error) {
     if (error instanceof KeysError) throw error;
     throw new KeysError(
@@ -57,13 +57,13 @@ export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Arra
       error,
     );
   }
-  const sound =
+  const isValid =
     bytes.length === FILE_BYTES &&
     equalBytes(bytes.subarray(0, 4), MAGIC) &&
-    equalBytes(bytes.subarray(SEED_END), check(bytes, crypto));
+    equalBytes(bytes.subarray(SEED_END), checksum(bytes, crypto));
   const seed = bytes.slice(4, SEED_END);
   bytes.fill(0);
-  if (sound) return seed;
+  if (isValid) return seed;
   throw new KeysError(
     'damaged',
     `the key seed ${path} is corrupt: restore it from a backup, or delete it and admit ${owner} again`,
@@ -97,15 +97,15 @@ function readSeed(path: string): Uint8Array | null {
 }
 
 /** Creates the seed file atomically. If two hosts race, both use the seed that was linked first. */
-function drawSeed(path: string, primitives: Crypto): Uint8Array {
+function generateSeed(path: string, primitives: Crypto): Uint8Array {
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   const bytes = new Uint8Array(FILE_BYTES);
   bytes.set(MAGIC);
   randomFillSync(bytes, 4, 32);
-  bytes.set(check(bytes, primitives), SEED_END);
-  const beside = `${path}.${process.pid}`;
-  rmSync(beside, { force: true }); // left by a dead process with the same pid
-  const file = openSync(beside, 'wx', 0o600);
+  bytes.set(checksum(bytes, primitives), SEED_END);
+  const draft = `${path}.${process.pid}`;
+  rmSync(draft, { force: true }); // left by a dead process with the same pid
+  const file = openSync(draft, 'wx', 0o600);
   try {
     writeSync(file, bytes);
     fsyncSync(file);
@@ -113,18 +113,18 @@ function drawSeed(path: string, primitives: Crypto): Uint8Array {
     closeSync(file);
   }
   try {
-    linkSync(beside, path);
+    linkSync(draft, path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     bytes.fill(0);
     return readSeed(path)!;
   } finally {
-    rmSync(beside, { force: true });
+    rmSync(draft, { force: true });
   }
   syncPathSync(dirname(path));
   return bytes;
 }
 
-function check(bytes: Uint8Array, primitives: Crypto): Uint8Array {
+function checksum(bytes: Uint8Array, primitives: Crypto): Uint8Array {
   return primitives.hash(concat(MAGIC, bytes.subarray(4, SEED_END))).slice(0, 8);
 }

@@ -24,7 +24,7 @@ export function parseEntries(text: string): Entries | null {
   }
 }
 
-export function holdsLogin(entries: Entries | null): entries is Entries {
+export function containsLogin(entries: Entries | null): entries is Entries {
   return entries !== null && refreshTokens(entries).length > 0;
 }
 
@@ -57,23 +57,23 @@ export class LoginMerge {
 
   /** Call once both files contain `merged`. `user` is the previous content of the user's file. */
   agree(merged: Entries, user: Entries): void {
-    const [kept, users] = [refreshTokens(merged), refreshTokens(user)];
+    const [kept, userTokens] = [refreshTokens(merged), refreshTokens(user)];
     for (const token of refreshTokens(this.#agreed).filter((each) => !kept.includes(each))) {
       this.#replaced.add(token);
-      if (users.includes(token)) this.#redeemed.add(token);
+      if (userTokens.includes(token)) this.#redeemed.add(token);
     }
     this.#agreed = merged;
   }
 
   #choose(name: string, user: unknown, agent: unknown): unknown {
     const agreed = this.#agreed[name];
-    const tokensOf = (value: unknown): string[] => refreshTokens({ [name]: value });
-    const [before, users, agents] = [tokensOf(agreed), tokensOf(user), tokensOf(agent)];
-    if (users.some((token) => this.#redeemed.has(token))) return agents.length > 0 ? agent : agreed;
-    if (isSame(agent, agreed) || agents.some((token) => this.#replaced.has(token) && !users.includes(token))) return user;
-    if (users.length > 0 && agents.length === 0) return user;
+    const entryTokens = (value: unknown): string[] => refreshTokens({ [name]: value });
+    const [before, userTokens, agentTokens] = [entryTokens(agreed), entryTokens(user), entryTokens(agent)];
+    if (userTokens.some((token) => this.#redeemed.has(token))) return agentTokens.length > 0 ? agent : agreed;
+    if (isSame(agent, agreed) || agentTokens.some((token) => this.#replaced.has(token) && !userTokens.includes(token))) return user;
+    if (userTokens.length > 0 && agentTokens.length === 0) return user;
     const isRenewed = (tokens: readonly string[]): boolean => tokens.some((token) => !before.includes(token));
-    return isSame(user, agreed) || (isRenewed(agents) && !isRenewed(users)) ? agent : user;
+    return isSame(user, agreed) || (isRenewed(agentTokens) && !isRenewed(userTokens)) ? agent : user;
   }
 }
 

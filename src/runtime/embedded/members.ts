@@ -43,8 +43,8 @@ export class Members {
   readonly ring: KeyRing;
   readonly #options: MembersOptions;
   /** The result of applying each record that this host is appending, by key. Null means that it was accepted. */
-  readonly #answers = new Map<string, Refusal | null>();
-  readonly #forget: () => void;
+  readonly #appendResults = new Map<string, Refusal | null>();
+  readonly #unwatch: () => void;
   readonly #facts: KeyFact[];
   #onFact: (fact: KeyFact) => void = () => {};
   #at: Millis = 0;
@@ -54,7 +54,7 @@ export class Members {
     this.#options = options;
     this.#facts = [{ authority: operator.name, publicKey: hex(operator.key.publicKey), at: 0 }];
     this.ring = new KeyRing([{ name: operator.name, publicKey: operator.key.publicKey }], crypto);
-    this.#forget = register.watch(PREFIX, ({ key, value }) => value !== null && this.#read(key, value));
+    this.#unwatch = register.watch(PREFIX, ({ key, value }) => value !== null && this.#applyEntry(key, value));
   }
 
   /** Reads new records now. Call it before first using the ring, and on meeting an unknown peer. */
@@ -86,13 +86,13 @@ export class Members {
     await this.refresh();
     // Search again after each record, because the member can rotate to a new key until its current one is revoked.
     for (;;) {
-      const left = this.ring
+      const unrevoked = this.ring
         .list()
         .find((row) => row.member === member && !written.has(row.id) && !this.ring.isRevoked(row.id, from));
-      if (left === undefined) return;
-      written.add(left.id);
+      if (unrevoked === undefined) return;
+      written.add(unrevoked.id);
       // oxlint-disable-next-line no-await-in-loop -- a member has a key or two
-      await this.append(revokeKey({ member, from, about: fromHex(left.id)! }, this.#options.operator.key));
+      await this.append(revokeKey({ member, from, about: fromHex(unrevoked.id)! }, this.#options.operator.key));
     }
   }
 
@@ -101,24 +101,24 @@ export class Members {
     const { register, now } = this.#options;
     const key = PREFIX + hex(sha256(record)).slice(0, 32);
     const entry: Entry = { at: now(), record: base64(record) };
-    this.#answers.set(key, { reason: 'duplicate', detail: 'this record is already in the membership log' });
+    this.#appendResults.set(key, { reason: 'duplicate', detail: 'this record is already in the membership log' });
     try {
       await new Promise<void>((resolve, reject) =>
         register.swap(key, 0, JSON.stringify(entry), (error) => (error === null ? resolve() : reject(error))),
       );
       await register.refresh();
-      return this.#answers.get(key)!;
+      return this.#appendResults.get(key)!;
     } finally {
-      this.#answers.delete(key);
+      this.#appendResults.delete(key);
     }
   }
 
   close(): void {
-    this.#forget();
+    this.#unwatch();
   }
 
   /** Applies a record in log order and at the entry's own timestamp, so that every host builds the same ring. */
-  #read(key: string, value: string): void {
+  #applyEntry(key: string, value: string): void {
     const { at, record } = JSON.parse(value) as Entry;
     this.#at = Math.max(this.#at, at);
     const bytes = fromBase64(record) ?? new Uint8Array(0);
@@ -128,6 +128,6 @@ export class Members {
       this.#facts.push(fact);
       this.#onFact(fact);
     }
-    if (this.#answers.has(key)) this.#answers.set(key, refused);
+    if (this.#appendResults.has(key)) this.#appendResults.set(key, refused);
   }
 }

@@ -6,7 +6,7 @@ import type { Telemetry } from '../../core/ports/index.ts';
 import { metricHeader } from '../../core/protocol/metric-help.ts';
 import { QuantileSketch } from '../../core/structures/quantile.ts';
 
-export interface Measured {
+export interface MetricSample {
   readonly metric: string;
   readonly labels: string;
   readonly value: number;
@@ -18,7 +18,7 @@ const NAMES_MAX = 2_048; // covers the built-in names for each contract of a fle
 export class Metrics implements Telemetry {
   readonly #sums = new Map<string, number>();
   #times = new Map<string, QuantileSketch>();
-  #before = new Map<string, QuantileSketch>();
+  #previousTimes = new Map<string, QuantileSketch>();
   readonly #gauges: (() => Iterable<readonly [name: string, value: number]>)[] = [];
 
   /** Records a value. A name that ends in `_ms` is a latency. Any other, usually ending in `_total`, is a counter. */
@@ -42,7 +42,7 @@ export class Metrics implements Telemetry {
 
   /** Ends the current interval. Its quantiles are reported until the next call. */
   turn(): void {
-    this.#before = this.#times;
+    this.#previousTimes = this.#times;
     this.#times = new Map();
   }
 
@@ -50,8 +50,8 @@ export class Metrics implements Telemetry {
     return Object.fromEntries(this.#sums);
   }
 
-  read(): Measured[] {
-    const times = [...this.#before].flatMap(([name, sketch]) =>
+  read(): MetricSample[] {
+    const times = [...this.#previousTimes].flatMap(([name, sketch]) =>
       QUANTILES.map((percent) => [name.replace('_ms', `_p${percent}_ms`), sketch.quantile(percent * 10_000) ?? 0] as const),
     );
     const all = [...this.#sums, ...times, ...this.#gauges.flatMap((read) => [...read()])];
@@ -63,7 +63,7 @@ export class Metrics implements Telemetry {
 }
 
 /** Formats metrics in the Prometheus text exposition format. */
-export function exposition(measured: readonly Measured[]): string {
+export function formatPrometheus(measured: readonly MetricSample[]): string {
   const lines: string[] = [];
   for (const metric of new Set(measured.map((each) => each.metric))) {
     lines.push(metricHeader(metric));

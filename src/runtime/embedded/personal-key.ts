@@ -23,7 +23,7 @@ export function isPem(path: string): boolean {
 
 /** Throws `KeysError`. */
 export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal): KeyObject {
-  const wrong = (what: string, cause?: unknown): KeysError => new KeysError('damaged', `${path} ${what}`, cause);
+  const damagedKeyError = (what: string, cause?: unknown): KeysError => new KeysError('damaged', `${path} ${what}`, cause);
   let pem: string;
   try {
     pem = readFileSync(path, 'utf8');
@@ -39,10 +39,10 @@ export function openPersonalKey(path: string, ask: AskPassphrase = askOnTerminal
   try {
     key = createPrivateKey({ key: pem, ...(locked ? { passphrase } : {}) });
   } catch (error) {
-    throw wrong(locked ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`, error);
+    throw damagedKeyError(locked ? 'cannot be decrypted with this passphrase' : `is not a private key: ${(error as Error).message}`, error);
   }
   if (key.asymmetricKeyType !== 'ed25519')
-    throw wrong('is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519');
+    throw damagedKeyError('is not an Ed25519 key: create one with openssl genpkey -algorithm ed25519');
   return key;
 }
 

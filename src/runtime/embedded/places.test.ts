@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { cloneHome, placesOf } from './places.ts';
+import { cloneHome, repositoryPlaces } from './places.ts';
 
 const linux = process.platform === 'linux';
 
@@ -10,7 +10,7 @@ it.runIf(linux)('clones lie in no hidden directory, what is only read does', () 
   const home = mkdtempSync(join(tmpdir(), 'places-'));
   try {
     const env = { XDG_CACHE_HOME: join(home, '.cache') };
-    const places = placesOf('/home/ada/app', env);
+    const places = repositoryPlaces('/home/ada/app', env);
     expect(places.workspaces('1')).toBe(
       join(`/var/tmp/skein-${process.getuid!()}`, places.workspaces('1').split('/')[4]!, 'runs/1'),
     );

@@ -49,12 +49,12 @@ export function cloneHome(env: Readonly<Record<string, string | undefined>> = pr
   const cache = cacheHome(env);
   const isHidden = /[/\\]\./.test(cache);
   if (!isHidden || cache === env.SKEIN_CACHE || process.getuid === undefined) return cache;
-  const open = `/var/tmp/skein-${process.getuid()}`;
-  return isOurs(open) ? open : cache;
+  const visibleDirectory = `/var/tmp/skein-${process.getuid()}`;
+  return isPrivateAndExecutable(visibleDirectory) ? visibleDirectory : cache;
 }
 
 /** Creates the directory if needed. Returns whether it is private to this user and allows programs to be executed. */
-function isOurs(directory: string): boolean {
+function isPrivateAndExecutable(directory: string): boolean {
   try {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
     const { uid, mode } = lstatSync(directory);
@@ -70,12 +70,12 @@ function isOurs(directory: string): boolean {
 }
 
 /** Returns the path of the witness database for all hosts that share this state directory. */
-export function witnessOf(home: string): string {
+export function witnessPath(home: string): string {
   return join(home, 'witness', 'seen.db');
 }
 
 /** Returns the paths for a repository. The third argument overrides the state directory, for one that is not yet in place. */
-export function placesOf(
+export function repositoryPlaces(
   repository: string,
   env: Readonly<Record<string, string | undefined>> = process.env,
   home: string = join(repository, '.skein'),
@@ -90,7 +90,7 @@ export function placesOf(
     blobs: (run) => join(home, 'runs', run, 'blobs'),
     hostFile: (run) => join(home, 'run', `${run}.json`),
     haltRecord: join(home, 'halt.db'),
-    witness: witnessOf(home),
+    witness: witnessPath(home),
     money: join(home, 'money.db'),
     operatorSeed: join(home, 'operator.seed'),
     workspaces: (run) => join(clones(), 'runs', run),

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
-import { identityOf, isAlive, ownIdentity } from './process-identity.ts';
+import { readProcessIdentity, isAlive, ownIdentity } from './process-identity.ts';
 
 it('knows this process, and the same one again', () => {
   expect(ownIdentity().pid).toBe(process.pid);
@@ -13,13 +13,13 @@ it('takes another start time for another process: the pid was reused', () => {
 });
 
 it('finds no process for what is not a pid', () => {
-  for (const pid of [0, -1, 1.5, Number.NaN, 2 ** 30]) expect(identityOf(pid)).toBe(null);
+  for (const pid of [0, -1, 1.5, Number.NaN, 2 ** 30]) expect(readProcessIdentity(pid)).toBe(null);
 });
 
 it('sees a killed process as dead', async () => {
   const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] });
   await once(child, 'spawn');
-  const identity = identityOf(child.pid!)!;
+  const identity = readProcessIdentity(child.pid!)!;
   expect(isAlive(identity)).toBe(true);
   child.kill('SIGKILL');
   await once(child, 'exit');

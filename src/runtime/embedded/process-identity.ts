@@ -12,42 +12,42 @@ export interface ProcessIdentity {
 }
 
 /** Returns null if no such process is running. */
-export function identityOf(pid: number): ProcessIdentity | null {
+export function readProcessIdentity(pid: number): ProcessIdentity | null {
   if (!Number.isSafeInteger(pid) || pid <= 0) return null;
-  const started = process.platform === 'linux' ? fromProc(pid) : fromPs(pid);
+  const started = process.platform === 'linux' ? startTimeFromProc(pid) : startTimeFromPs(pid);
   return started === null ? null : { pid, started };
 }
 
 let own: ProcessIdentity | null = null;
 
 export function ownIdentity(): ProcessIdentity {
-  own ??= identityOf(process.pid) ?? { pid: process.pid, started: 'unknown' };
+  own ??= readProcessIdentity(process.pid) ?? { pid: process.pid, started: 'unknown' };
   return own;
 }
 
 export function isAlive(identity: ProcessIdentity): boolean {
-  return identityOf(identity.pid)?.started === identity.started;
+  return readProcessIdentity(identity.pid)?.started === identity.started;
 }
 
 /** Returns a new name for a temporary file or directory, from which other processes can identify its owner. */
 export function temporaryName(): string {
-  return `skein-${tagOf(ownIdentity())}-${randomBytes(6).toString('hex')}.part`;
+  return `skein-${ownerTag(ownIdentity())}-${randomBytes(6).toString('hex')}.part`;
 }
 
 /** Whether this is a `temporaryName` of a process that has ended. */
 export function isAbandoned(name: string): boolean {
   const [, tag, pid] = /^skein-((\d+)-[0-9a-f]{8})-[0-9a-f]{12}\.part$/.exec(name) ?? [];
-  return tag !== undefined && ![ownIdentity(), identityOf(Number(pid))].some((one) => one !== null && tagOf(one) === tag);
+  return tag !== undefined && ![ownIdentity(), readProcessIdentity(Number(pid))].some((one) => one !== null && ownerTag(one) === tag);
 }
 
-function tagOf({ pid, started }: ProcessIdentity): string {
+function ownerTag({ pid, started }: ProcessIdentity): string {
   return `${pid}-${createHash('sha256').update(started).digest('hex').slice(0, 8)}`;
 }
 
 let boot: string | null = null;
 
 /** Returns the start time, prefixed with the boot id because it is measured in ticks since boot. */
-function fromProc(pid: number): string | null {
+function startTimeFromProc(pid: number): string | null {
   try {
     boot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
@@ -58,7 +58,7 @@ function fromProc(pid: number): string | null {
   }
 }
 
-function fromPs(pid: number): string | null {
+function startTimeFromPs(pid: number): string | null {
   try {
     const line = execFileSync('ps', ['-o', 'stat=,lstart=', '-p', String(pid)], {
       encoding: 'utf8',

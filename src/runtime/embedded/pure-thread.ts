@@ -2,12 +2,12 @@
  * The worker entry point of a `PureThread`. It loads only the module with the pure functions, to keep each run's startup fast.
  */
 import { parentPort, workerData } from 'node:worker_threads';
-import type { Answer, Question } from './pure.ts';
+import type { PureResponse, PureRequest } from './pure.ts';
 
 const functions = (await import(workerData as string)) as Readonly<Record<string, (payload: unknown) => unknown>>;
 
-parentPort!.on('message', ({ id, name, payload }: Question) => {
-  let answer: Answer;
+parentPort!.on('message', ({ id, name, payload }: PureRequest) => {
+  let answer: PureResponse;
   try {
     answer = Object.hasOwn(functions, name)
       ? { id, ok: true, value: functions[name]!(payload) }

@@ -9,17 +9,17 @@ import { ActivityError } from './activity.ts';
 import { compileCache } from './compile-cache.ts';
 import { threadFlags } from './thread-flags.ts';
 
-export interface Question {
+export interface PureRequest {
   readonly id: number;
   readonly name: string;
   readonly payload: unknown;
 }
 
-export type Answer =
+export type PureResponse =
   | { readonly id: number; readonly ok: true; readonly value: unknown }
   | { readonly id: number; readonly ok: false; readonly detail: string };
 
-const QUESTIONS_MAX = 1024; // pending calls; a run makes one or two per attempt
+const PENDING_MAX = 1024; // pending calls; a run makes one or two per attempt
 
 export class PureThread {
   readonly #functions: URL;
@@ -34,15 +34,15 @@ export class PureThread {
 
   /** `payload` and the result must be structured-cloneable. Rejects with `ActivityError`, not retryable if the function threw. */
   run(name: string, payload: unknown): Promise<unknown> {
-    if (this.#waiting.size >= QUESTIONS_MAX) {
+    if (this.#waiting.size >= PENDING_MAX) {
       return Promise.reject(
-        new ActivityError(`the computation queue is full (${QUESTIONS_MAX} waiting): try again later`, { retryable: true }),
+        new ActivityError(`the computation queue is full (${PENDING_MAX} waiting): try again later`, { retryable: true }),
       );
     }
     const id = (this.#next += 1);
     return new Promise((resolve, reject) => {
       this.#waiting.set(id, { resolve, reject });
-      this.#thread().postMessage({ id, name, payload } satisfies Question);
+      this.#thread().postMessage({ id, name, payload } satisfies PureRequest);
     });
   }
 
@@ -66,11 +66,11 @@ export class PureThread {
       ...threadFlags(),
     });
     worker.unref(); // the thread must not keep the process alive
-    worker.on('message', (answer: Answer) => {
-      const waiting = this.#waiting.get(answer.id);
-      this.#waiting.delete(answer.id);
-      if (answer.ok) waiting?.resolve(answer.value);
-      else waiting?.reject(new ActivityError(answer.detail, { retryable: false }));
+    worker.on('message', (response: PureResponse) => {
+      const waiting = this.#waiting.get(response.id);
+      this.#waiting.delete(response.id);
+      if (response.ok) waiting?.resolve(response.value);
+      else waiting?.reject(new ActivityError(response.detail, { retryable: false }));
     });
     const died = (why: string): void => {
       if (this.#worker !== worker) return;

@@ -17,9 +17,9 @@ import {
 const LIMIT_MAX = 1000;
 const FILTERS_MAX = 16; // each becomes a condition in one SQL statement
 const WORDS_MAX = 64; // in the search text
-const NAMED_MAX = 1000; // `places` or `marks` in one query
-const NOTED_MAX = 20_000; // buffered changes: about 20 MB of small records, or half a second of indexing
-const WEIGHED_MAX = 2000; // records ranked by relevance per query, which takes about 2 ms
+const PLACES_MAX = 1000; // `places` or `marks` in one query
+const BUFFERED_MAX = 20_000; // buffered changes: about 20 MB of small records, or half a second of indexing
+const RANKED_MAX = 2000; // records ranked by relevance per query, which takes about 2 ms
 
 const SCHEMA = `
   CREATE TABLE record (
@@ -34,13 +34,13 @@ const SCHEMA = `
 
 export class SqliteQuery implements Query {
   readonly #database: DatabaseSync;
-  readonly #known: StatementSync;
-  readonly #valued: StatementSync;
+  readonly #selectByKey: StatementSync;
+  readonly #selectById: StatementSync;
   readonly #remove: StatementSync;
   readonly #insert: StatementSync;
   readonly #insertWords: StatementSync;
   readonly #removeWords: StatementSync;
-  #noted = new Map<string, RecordWrite>();
+  #buffered = new Map<string, RecordWrite>();
   #replaced = false;
   #closed = false;
 
@@ -48,8 +48,8 @@ export class SqliteQuery implements Query {
     this.#database = new DatabaseSync(':memory:');
     this.#database.exec(SCHEMA);
     const prepare = (sql: string): StatementSync => this.#database.prepare(sql);
-    this.#known = prepare('SELECT id, value FROM record WHERE room = ? AND "table" = ? AND key = ?');
-    this.#valued = prepare('SELECT key, version, value FROM record WHERE id = ?');
+    this.#selectByKey = prepare('SELECT id, value FROM record WHERE room = ? AND "table" = ? AND key = ?');
+    this.#selectById = prepare('SELECT key, version, value FROM record WHERE id = ?');
     this.#remove = prepare('DELETE FROM record WHERE id = ?');
     this.#removeWords = prepare('DELETE FROM words WHERE rowid = ?');
     this.#insert = prepare('INSERT INTO record (room, "table", key, version, value) VALUES (?, ?, ?, ?, ?) RETURNING id');
@@ -61,11 +61,11 @@ export class SqliteQuery implements Query {
    */
   apply(writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) {
-      this.#noted.clear();
+      this.#buffered.clear();
       this.#replaced = true;
     }
-    for (const write of writes) this.#noted.set(JSON.stringify([write.room, write.table, write.key]), write);
-    if (this.#noted.size > NOTED_MAX && !loaded) this.#index();
+    for (const write of writes) this.#buffered.set(JSON.stringify([write.room, write.table, write.key]), write);
+    if (this.#buffered.size > BUFFERED_MAX && !loaded) this.#index();
   }
 
   find(request: QueryRequest, done: (error: QueryError | null, answer: QueryAnswer | null) => void): void {
@@ -73,7 +73,7 @@ export class SqliteQuery implements Query {
       let [error, answer]: [QueryError | null, QueryAnswer | null] = [null, null];
       try {
         if (this.#closed) throw new QueryError('failed', 'the index was closed');
-        answer = this.#answer(request);
+        answer = this.#runQuery(request);
       } catch (cause) {
         const detail = cause instanceof Error ? cause.message : String(cause);
         error = cause instanceof QueryError ? cause : new QueryError('failed', `the index failed: ${detail}`, { cause });
@@ -88,7 +88,7 @@ export class SqliteQuery implements Query {
     this.#database.close();
   }
 
-  #answer(request: QueryRequest): QueryAnswer {
+  #runQuery(request: QueryRequest): QueryAnswer {
     const { room, table, text = '', filters = [], limit, cursor, places, marks, order = 'key' } = request;
     if (!Number.isInteger(limit) || limit < 1 || limit > LIMIT_MAX) {
       throw new QueryError('invalid', `limit must be 1 to ${LIMIT_MAX}, got ${limit}`);
@@ -96,14 +96,14 @@ export class SqliteQuery implements Query {
     if (filters.length > FILTERS_MAX)
       throw new QueryError('invalid', `the query has ${filters.length} filters, the limit is ${FILTERS_MAX}`);
     const named = Math.max(places?.length ?? 0, marks?.length ?? 0);
-    if (named > NAMED_MAX) throw new QueryError('invalid', `the query has ${named} places or marks, the limit is ${NAMED_MAX}`);
+    if (named > PLACES_MAX) throw new QueryError('invalid', `the query has ${named} places or marks, the limit is ${PLACES_MAX}`);
     this.#index();
     const conditions = ['room = ?', '"table" = ?'];
     const values: SQLInputValue[] = [room, table];
-    for (const filter of filters) conditions.push(conditionOf(filter, values));
-    const words = wordsOf(text);
+    for (const filter of filters) conditions.push(filterToSql(filter, values));
+    const words = toSearchTerms(text);
     if (places?.includes('') === false || marks !== undefined) return { records: [], cursor: null };
-    if (order === 'best') return { records: this.#best(words, conditions, values, limit), cursor: null };
+    if (order === 'best') return { records: this.#findBestMatches(words, conditions, values, limit), cursor: null };
     if (cursor !== undefined) {
       conditions.push('key > ?');
       values.push(cursor);
@@ -123,7 +123,7 @@ export class SqliteQuery implements Query {
    * Returns the most relevant records. Ranking costs 1 to 2 us per record, so only matches of rare words are ranked. Matches of
    * common words follow, newest first.
    */
-  #best(
+  #findBestMatches(
     words: readonly string[],
     conditions: readonly string[],
     values: readonly SQLInputValue[],
@@ -135,9 +135,9 @@ export class SqliteQuery implements Query {
     }
     const count = this.#database.prepare('SELECT count(*) AS n FROM (SELECT 1 FROM words WHERE words MATCH ? LIMIT ?)');
     const rare: string[] = [];
-    let left = WEIGHED_MAX;
+    let left = RANKED_MAX;
     const counted = words.map((word) => {
-      const { n } = count.get(`texts : ${word}`, WEIGHED_MAX + 1) as { readonly n: number };
+      const { n } = count.get(`texts : ${word}`, RANKED_MAX + 1) as { readonly n: number };
       return { word, n };
     });
     for (const { word, n } of counted.toSorted((a, b) => a.n - b.n)) if (n > 0 && (left -= n) >= 0) rare.push(word);
@@ -148,7 +148,7 @@ export class SqliteQuery implements Query {
           `SELECT record.id FROM words CROSS JOIN record ON record.id = words.rowid WHERE words MATCH ? AND ${where} ORDER BY ${order} LIMIT ?`,
         )
         .all(`texts : (${some.join(' OR ')})`, ...values, limit)
-        .map(({ id }) => readOf(this.#valued.get(id!)));
+        .map(({ id }) => toQueryRecord(this.#selectById.get(id!)));
     const found = rare.length > 0 ? first('rank', rare) : [];
     if (found.length === limit || rare.length === words.length) return found;
     const has = new Set(found.map(({ key }) => key));
@@ -160,58 +160,58 @@ export class SqliteQuery implements Query {
     return this.#database
       .prepare(sql)
       .all(...values)
-      .map(readOf);
+      .map(toQueryRecord);
   }
 
   #index(): void {
-    if (!this.#replaced && this.#noted.size === 0) return;
+    if (!this.#replaced && this.#buffered.size === 0) return;
     const database = this.#database;
     database.exec('BEGIN');
     try {
-      if (this.#replaced) this.#forgetOthers();
-      for (const { room, table, key, version, value } of this.#noted.values()) {
-        const old = this.#known.get(room, table, key) as { readonly id: number; readonly value: string } | undefined;
+      if (this.#replaced) this.#removeStaleRecords();
+      for (const { room, table, key, version, value } of this.#buffered.values()) {
+        const old = this.#selectByKey.get(room, table, key) as { readonly id: number; readonly value: string } | undefined;
         if (old?.value === value) continue;
-        if (old !== undefined) this.#forget(old.id);
+        if (old !== undefined) this.#removeRecord(old.id);
         const json = value === null ? null : (JSON.parse(value) as Json);
         if (json === null) continue;
         const { id } = this.#insert.get(room, table, key, version, value) as { id: number };
-        this.#insertWords.run(id, [...textsOf(json)].join('\n'));
+        this.#insertWords.run(id, [...stringsIn(json)].join('\n'));
       }
       database.exec('COMMIT');
     } catch (error) {
       if (database.isTransaction) database.exec('ROLLBACK');
       throw error;
     }
-    this.#noted = new Map();
+    this.#buffered = new Map();
     this.#replaced = false;
   }
 
-  #forgetOthers(): void {
+  #removeStaleRecords(): void {
     for (const row of this.#database.prepare('SELECT id, room, "table", key FROM record').all()) {
-      if (!this.#noted.has(JSON.stringify([row['room'], row['table'], row['key']]))) this.#forget(row['id'] as number);
+      if (!this.#buffered.has(JSON.stringify([row['room'], row['table'], row['key']]))) this.#removeRecord(row['id'] as number);
     }
   }
 
-  #forget(id: number): void {
+  #removeRecord(id: number): void {
     this.#remove.run(id);
     this.#removeWords.run(id);
   }
 }
 
-function readOf(row: unknown): QueryAnswer['records'][number] {
+function toQueryRecord(row: unknown): QueryAnswer['records'][number] {
   const { key, version, value } = row as { readonly key: string; readonly version: number; readonly value: string };
   return { key, version, value: JSON.parse(value) as Json };
 }
 
 /** Splits a user's text into FTS5 terms. Each is quoted, so that no input is interpreted as an operator. */
-function wordsOf(text: string): readonly string[] {
-  const words = new Set([...text.matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)].map(([, word, begins]) => `"${word}"${begins}`));
+function toSearchTerms(text: string): readonly string[] {
+  const words = new Set([...text.matchAll(/([\p{L}\p{N}\p{Co}]+)(\*?)/gu)].map(([, word, prefixStar]) => `"${word}"${prefixStar}`));
   if (words.size > WORDS_MAX) throw new QueryError('invalid', `the query has ${words.size} words, the limit is ${WORDS_MAX}`);
   return [...words];
 }
 
-function conditionOf({ field, is, value }: QueryFilter, values: SQLInputValue[]): string {
+function filterToSql({ field, is, value }: QueryFilter, values: SQLInputValue[]): string {
   const path = `$${field
     .split('/')
     .map((step) => (/^(0|[1-9][0-9]*)$/.test(step) ? `[${step}]` : `.${JSON.stringify(step)}`))
@@ -229,7 +229,7 @@ function conditionOf({ field, is, value }: QueryFilter, values: SQLInputValue[])
   return `(json_type(value, ?) IN ${types} AND json_extract(value, ?) ${operator} ?)`;
 }
 
-function* textsOf(value: Json): Iterable<string> {
+function* stringsIn(value: Json): Iterable<string> {
   if (typeof value === 'string') yield value;
-  else if (typeof value === 'object' && value !== null) for (const part of Object.values(value)) yield* textsOf(part);
+  else if (typeof value === 'object' && value !== null) for (const part of Object.values(value)) yield* stringsIn(part);
 }

@@ -11,7 +11,7 @@ import { assertFits, RegisterError } from '../../core/ports/register.ts';
 import { fullJitter } from '../../core/structures/retry.ts';
 import { checkFileFormat } from './format-version.ts';
 import { joinInterval } from './shared-interval.ts';
-import { codeOf, shareDurably, SQLITE_BUSY } from './transaction.ts';
+import { sqliteErrorCode, enableDurableWal, SQLITE_BUSY } from './transaction.ts';
 
 const APPLICATION_ID = 0x536b5267; // "SkRg" in ASCII
 const KEYS_MAX = 262_144; // eight per agent in a mesh of 30,000
@@ -20,7 +20,7 @@ const BATCH_MAX = 256; // swaps per transaction, which takes about 3 ms
 const LOCK_WAIT_MS = 5000; // far longer than another process takes to sync
 const LOCK_RETRY_MS = 1;
 const LOCK_RETRY_MS_MAX = 20;
-const LOOK_MS = 50; // the longest delay before another process's change is seen
+const POLL_MS = 50; // the longest delay before another process's change is seen
 const SQLITE_FULL = 13;
 const FORMAT = 1;
 
@@ -78,7 +78,7 @@ export class SqliteRegister implements Register {
       );
       this.#changedKeys = prepare('SELECT realm, key, revision FROM entry WHERE revision > ? ORDER BY revision');
       const file = `register ${statSync(path).ino} ${path}`;
-      this.#stopPolling = joinInterval<SqliteRegister>(file, LOOK_MS, this, (registers) => this.#poller(registers));
+      this.#stopPolling = joinInterval<SqliteRegister>(file, POLL_MS, this, (registers) => this.#poller(registers));
     } catch (cause) {
       throw registerError(path, cause);
     }
@@ -107,7 +107,7 @@ export class SqliteRegister implements Register {
       run: () => {
         const current = this.#entry(key);
         if ((current?.revision ?? 0) !== expected) return () => done(null, { ok: false, current });
-        if (current === null && value !== null && !this.#hasRoom()) {
+        if (current === null && value !== null && !this.#hasCapacity()) {
           const full = `cannot write ${key}: ${this.#path} has reached its limit of ${KEYS_MAX} keys; delete some first`;
           return () => done(new RegisterError('full', full), null);
         }
@@ -122,7 +122,7 @@ export class SqliteRegister implements Register {
   watch(prefix: string, onChange: (change: RegisterChange) => void): () => void {
     const watcher: Watcher = { prefix, onChange, seen: 0 };
     this.#watchers.add(watcher);
-    const first = setImmediate(() => this.#look(watcher));
+    const first = setImmediate(() => this.#notifyWatcher(watcher));
     return () => {
       clearImmediate(first);
       this.#watchers.delete(watcher);
@@ -131,7 +131,7 @@ export class SqliteRegister implements Register {
 
   /** Notifies watchers of changes now, instead of at the next poll. Use it when another process has just mentioned its change. */
   refresh(): void {
-    for (const watcher of this.#watchers) this.#look(watcher);
+    for (const watcher of this.#watchers) this.#notifyWatcher(watcher);
   }
 
   /** Closes the store. Pending operations fail as `unavailable`. */
@@ -153,25 +153,25 @@ export class SqliteRegister implements Register {
     this.#pending.push(pending);
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => this.#turn());
+    setImmediate(() => this.#runBatch());
   }
 
-  #turn(): void {
+  #runBatch(): void {
     if (this.#closed) return;
     const batch = this.#pending.slice(0, BATCH_MAX);
     const swaps = batch.some(({ isSwap }) => isSwap);
-    const answers: (() => void)[] = [];
+    const callbacks: (() => void)[] = [];
     try {
       this.#database.exec(swaps ? 'BEGIN IMMEDIATE' : 'BEGIN');
-      for (const { run } of batch) answers.push(run());
+      for (const { run } of batch) callbacks.push(run());
       this.#database.exec('COMMIT');
     } catch (cause) {
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK');
-      if (this.#tryAgain(cause)) return;
+      if (this.#retryIfBusy(cause)) return;
       const error = registerError(this.#path, cause);
-      answers.splice(
+      callbacks.splice(
         0,
-        answers.length,
+        callbacks.length,
         ...batch.map(
           ({ fail }) =>
             (): void =>
@@ -183,20 +183,20 @@ export class SqliteRegister implements Register {
     this.#busySince = null;
     this.#failures = 0;
     this.#scheduled = this.#pending.length > 0;
-    if (this.#scheduled) setImmediate(() => this.#turn());
-    if (swaps) for (const watcher of this.#watchers) setImmediate(() => this.#look(watcher));
-    for (const answer of answers) answer();
+    if (this.#scheduled) setImmediate(() => this.#runBatch());
+    if (swaps) for (const watcher of this.#watchers) setImmediate(() => this.#notifyWatcher(watcher));
+    for (const callback of callbacks) callback();
   }
 
   /**
    * Schedules a retry of the batch if another process has the lock. Returns false for other errors, or after waiting too long.
    */
-  #tryAgain(cause: unknown): boolean {
-    if (codeOf(cause) !== SQLITE_BUSY) return false;
+  #retryIfBusy(cause: unknown): boolean {
+    if (sqliteErrorCode(cause) !== SQLITE_BUSY) return false;
     const now = performance.now();
     this.#busySince ??= now;
     if (now - this.#busySince > LOCK_WAIT_MS) return false;
-    setTimeout(() => this.#turn(), fullJitter(this.#failures, LOCK_RETRY_MS, LOCK_RETRY_MS_MAX, Math.random()));
+    setTimeout(() => this.#runBatch(), fullJitter(this.#failures, LOCK_RETRY_MS, LOCK_RETRY_MS_MAX, Math.random()));
     this.#failures += 1;
     return true;
   }
@@ -210,16 +210,16 @@ export class SqliteRegister implements Register {
   /**
    * Whether another key fits. Counting scans the table, so it runs once per 256 new keys, by which each process may overshoot.
    */
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     this.#created += 1;
     if (this.#created % 256 !== 1) return true;
     const count = this.#database.prepare('SELECT count(*) AS keys FROM entry');
     if (Number(count.get()!['keys']) < KEYS_MAX) return true;
     // Keep the newest row, which carries the revision counter. Watchers saw the older tombstones long ago.
     this.#database.exec('DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)');
-    const room = Number(count.get()!['keys']) < KEYS_MAX;
-    if (!room) this.#created = 0;
-    return room;
+    const hasCapacity = Number(count.get()!['keys']) < KEYS_MAX;
+    if (!hasCapacity) this.#created = 0;
+    return hasCapacity;
   }
 
   /** Returns the poll function for all stores on this file in this thread. One query finds the changed keys for all of them. */
@@ -240,12 +240,12 @@ export class SqliteRegister implements Register {
         register.#hasMissed = false;
         for (const watcher of register.#watchers)
           if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix)))
-            register.#look(watcher);
+            register.#notifyWatcher(watcher);
       }
     };
   }
 
-  #look(watcher: Watcher): void {
+  #notifyWatcher(watcher: Watcher): void {
     if (this.#closed || !this.#watchers.has(watcher)) return;
     const { prefix } = watcher;
     const isFirst = watcher.seen === 0;
@@ -272,7 +272,7 @@ export class SqliteRegister implements Register {
 
 function prepareFile(database: DatabaseSync, path: string): void {
   const format = checkFileFormat(database, 'it', FORMAT);
-  shareDurably(database, LOCK_WAIT_MS);
+  enableDurableWal(database, LOCK_WAIT_MS);
   database.exec('BEGIN IMMEDIATE');
   const application = Number(database.prepare('PRAGMA application_id').get()!['application_id']);
   const tables = Number(database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
@@ -296,7 +296,7 @@ function prepareFile(database: DatabaseSync, path: string): void {
 function registerError(path: string, cause: unknown): RegisterError {
   if (cause instanceof RegisterError) return cause;
   const text = cause instanceof Error ? cause.message : String(cause);
-  const code = codeOf(cause);
+  const code = sqliteErrorCode(cause);
   if (code === SQLITE_BUSY)
     return new RegisterError('unavailable', `another process has locked ${path} for ${LOCK_WAIT_MS} ms (${text})`, { cause });
   if (code === SQLITE_FULL) return new RegisterError('full', `the disk of ${path} is full (${text}): free some space`, { cause });

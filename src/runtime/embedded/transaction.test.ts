@@ -3,13 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished } from 'vitest';
-import { shareDurably } from './transaction.ts';
+import { enableDurableWal } from './transaction.ts';
 
 it('keeps the write-ahead log of a shared file small', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-shared-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   using database = new DatabaseSync(join(directory, 'file.db'));
-  shareDurably(database, 1000);
+  enableDurableWal(database, 1000);
   database.exec('CREATE TABLE entry (value)');
   for (let i = 0; i < 30; i++) database.exec('DELETE FROM entry; INSERT INTO entry VALUES (randomblob(100000))');
   expect(statSync(join(directory, 'file.db-wal')).size).toBeLessThan(2 ** 20);

@@ -34,14 +34,14 @@ export async function connectNats(
   const connection = await transport
     .connect({ ...options, pingInterval: Math.min(PING_MS, pingMs), ...keyLogin(given, transport) })
     .catch((cause: unknown) => {
-      const words = wordsOf(cause).replace(OPENSSL_ERROR, '$1');
+      const reason = errorMessage(cause).replace(OPENSSL_ERROR, '$1');
       // In TLS 1.3 a server rejects a client certificate after the handshake, so the client sees only a timeout.
-      const fix = /certificate|tls|ssl/i.test(words)
+      const fix = /certificate|tls|ssl/i.test(reason)
         ? 'check its TLS settings, and the certificates on both sides'
-        : options.tls !== undefined && /timeout|closed/i.test(words)
+        : options.tls !== undefined && /timeout|closed/i.test(reason)
           ? "check that it accepts this client's certificate, and its address"
           : `start one with "${startCommand}", or check the address and credentials`;
-      const why = `cannot connect to the NATS server at ${name} (${words}): ${fix}`;
+      const why = `cannot connect to the NATS server at ${name} (${reason}): ${fix}`;
       throw new RegisterError('unavailable', why, { cause });
     });
   return { connection, name, copies };
@@ -70,7 +70,7 @@ export class NatsClient {
     this.records = records;
     this.name = name;
     this.copies = copies;
-    void this.#follow();
+    void this.#watchStatus();
   }
 
   /** Rejects with the install command if a package is missing. */
@@ -93,7 +93,7 @@ export class NatsClient {
       return new NatsClient(connection, streams, jetstream(connection, { timeout: REQUEST_MS }), { name, copies });
     } catch (cause) {
       await connection.close();
-      const why = `JetStream is not available on the NATS server at ${name} (${wordsOf(cause)}): start it with "nats-server -js -sd DIRECTORY"`;
+      const why = `JetStream is not available on the NATS server at ${name} (${errorMessage(cause)}): start it with "nats-server -js -sd DIRECTORY"`;
       throw new RegisterError('unavailable', why, { cause });
     }
   }
@@ -115,7 +115,7 @@ export class NatsClient {
     await this.connection.close();
   }
 
-  async #follow(): Promise<void> {
+  async #watchStatus(): Promise<void> {
     for await (const status of this.connection.status()) {
       const { type } = status;
       if (type === 'error' && status.error.name === 'PermissionViolationError') this.refused = status.error.message;
@@ -127,7 +127,7 @@ export class NatsClient {
   }
 }
 
-export function wordsOf(cause: unknown): string {
+export function errorMessage(cause: unknown): string {
   return cause instanceof Error ? cause.message : String(cause);
 }
 
@@ -150,7 +150,7 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
   const { token = password === '' ? decodeURIComponent(username) : '' } = place;
   const user = place.user ?? (password === '' ? '' : decodeURIComponent(username));
   const { ca, certificate, key, minVersion } = place.tls ?? {};
-  const isSealed = place.tls !== undefined || urls.some(({ protocol }) => protocol === 'tls:');
+  const usesTls = place.tls !== undefined || urls.some(({ protocol }) => protocol === 'tls:');
   const files = {
     ...(ca === undefined ? {} : { caFile: ca }),
     ...(certificate === undefined ? {} : { certFile: certificate }),
@@ -163,7 +163,7 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
     servers,
     ...(token === '' ? {} : { token }),
     ...(user === '' ? {} : { user, pass: place.password ?? decodeURIComponent(password) }),
-    ...(isSealed ? { tls: files } : {}),
+    ...(usesTls ? { tls: files } : {}),
     timeout: CONNECT_MS,
     maxPingOut: 2,
     maxReconnectAttempts: -1,
@@ -202,7 +202,7 @@ function keyLogin({ creds, nkey }: NatsPlace, packages: typeof Transport): Pick<
     authenticator('trial');
   } catch (cause) {
     const what = creds === undefined ? 'an NKey seed' : 'NATS credentials';
-    throw new RegisterError('failed', `cannot read ${what} from ${path}: ${wordsOf(cause)}`, { cause });
+    throw new RegisterError('failed', `cannot read ${what} from ${path}: ${errorMessage(cause)}`, { cause });
   }
   return { authenticator };
 }

@@ -11,7 +11,7 @@ function line(between: (piece: Uint8Array, to: NatsLine) => void) {
   const heard: string[] = [];
   const ends: string[] = [];
   const onClosed = (): void => {};
-  const b: NatsLine = new NatsLine({ crypto, publish: (piece) => a.hear(piece), onClosed });
+  const b: NatsLine = new NatsLine({ crypto, publish: (piece) => a.receivePiece(piece), onClosed });
   const a: NatsLine = new NatsLine({ crypto, publish: (piece) => between(piece, b), onClosed });
   b.on('data', (bytes: Uint8Array) => heard.push(Buffer.from(bytes).toString()));
   b.on('error', (error: NodeJS.ErrnoException) => ends.push(error.code!));
@@ -23,7 +23,7 @@ function line(between: (piece: Uint8Array, to: NatsLine) => void) {
 const turn = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
 it('carries bytes in order, larger ones in pieces, and its end', async () => {
-  const { a, b, heard } = line((piece, to) => to.hear(piece));
+  const { a, b, heard } = line((piece, to) => to.receivePiece(piece));
   a.write('one');
   a.write('x'.repeat(600_000));
   a.end('two');
@@ -33,7 +33,7 @@ it('carries bytes in order, larger ones in pieces, and its end', async () => {
 
 it('ends when the server lost a piece, and not before', async () => {
   let number = 0;
-  const { a, heard, ends } = line((piece, to) => (number += 1) !== 2 && to.hear(piece));
+  const { a, heard, ends } = line((piece, to) => (number += 1) !== 2 && to.receivePiece(piece));
   a.write('one');
   a.write('lost');
   await turn();
@@ -48,11 +48,11 @@ it('takes no piece again, none that was bent, and none of somebody else, and goe
     for (const at of [0, 7, 20]) {
       const bent = piece.slice();
       bent[at]! ^= 1;
-      to.hear(bent);
+      to.receivePiece(bent);
     }
-    to.hear(new Uint8Array(4));
-    to.hear(piece);
-    to.hear(piece);
+    to.receivePiece(new Uint8Array(4));
+    to.receivePiece(piece);
+    to.receivePiece(piece);
   });
   a.write('one');
   a.write('two');

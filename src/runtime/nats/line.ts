@@ -11,8 +11,8 @@ import type { Crypto } from '../../core/protocol/index.ts';
 const HEAD_BYTES = 8;
 const NONCE_BYTES = 24;
 const PIECE_BYTES_MAX: number = 256 * 1024; // the server's default limit is 1 MiB; smaller pieces delay other traffic less
-const QUIET_MS = 4000; // idle time before a keep-alive, which the server bounces if the peer is gone
-const SILENT_MS = 15_000; // three keep-alives were lost, or the peer hangs
+const KEEPALIVE_MS = 4000; // idle time before a keep-alive, which the server bounces if the peer is gone
+const IDLE_TIMEOUT_MS = 15_000; // three keep-alives were lost, or the peer hangs
 
 const KINDS = ['bytes', 'end', 'here'] as const;
 type Kind = (typeof KINDS)[number];
@@ -35,8 +35,8 @@ export class NatsLine extends Duplex {
   #keys: LineKeys | null = null;
   #sent = 0;
   #received = 0;
-  #saidAt = performance.now();
-  #heardAt = performance.now();
+  #sentAt = performance.now();
+  #receivedAt = performance.now();
 
   constructor(options: NatsLineOptions) {
     super({ allowHalfOpen: false });
@@ -49,19 +49,19 @@ export class NatsLine extends Duplex {
 
   open(keys: LineKeys): void {
     this.#keys = keys;
-    this.#heardAt = performance.now();
+    this.#receivedAt = performance.now();
     this.emit('connect');
   }
 
   /** Handles an incoming piece. Pieces that fail authentication are ignored. */
-  hear(piece: Uint8Array): void {
+  receivePiece(piece: Uint8Array): void {
     if (this.#keys === null || piece.length < HEAD_BYTES || this.destroyed) return;
-    const plain = this.#options.crypto.unseal(this.#keys.receive, nonceOf(piece), piece.subarray(HEAD_BYTES));
-    const number = numberOf(piece);
+    const plain = this.#options.crypto.unseal(this.#keys.receive, pieceNonce(piece), piece.subarray(HEAD_BYTES));
+    const number = pieceSequence(piece);
     if (plain === null || number <= this.#received) return;
-    if (number !== this.#received + 1) return void this.destroy(broken('ECONNRESET', 'the server dropped part of the stream'));
+    if (number !== this.#received + 1) return void this.destroy(connectionError('ECONNRESET', 'the server dropped part of the stream'));
     this.#received = number;
-    this.#heardAt = performance.now();
+    this.#receivedAt = performance.now();
     this.bytesRead += plain.length;
     const kind = KINDS[piece[0]!];
     if (kind === 'bytes') this.push(plain);
@@ -69,37 +69,37 @@ export class NatsLine extends Duplex {
   }
 
   /** Call about once a second, to send keep-alives and detect a timeout. */
-  tend(now: number): void {
-    if (now - this.#heardAt > SILENT_MS) this.destroy(broken('ETIMEDOUT', `no data received for ${SILENT_MS} ms`));
-    else if (now - this.#saidAt > QUIET_MS) this.#say('here', new Uint8Array(0));
+  checkTimeouts(now: number): void {
+    if (now - this.#receivedAt > IDLE_TIMEOUT_MS) this.destroy(connectionError('ETIMEDOUT', `no data received for ${IDLE_TIMEOUT_MS} ms`));
+    else if (now - this.#sentAt > KEEPALIVE_MS) this.#sendPiece('here', new Uint8Array(0));
   }
 
   override _read(): void {}
 
   override _write(bytes: Uint8Array, _: string, done: () => void): void {
-    for (let at = 0; at < bytes.length; at += PIECE_BYTES_MAX) this.#say('bytes', bytes.subarray(at, at + PIECE_BYTES_MAX));
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES_MAX) this.#sendPiece('bytes', bytes.subarray(at, at + PIECE_BYTES_MAX));
     done();
   }
 
   override _final(done: () => void): void {
-    this.#say('end', new Uint8Array(0));
+    this.#sendPiece('end', new Uint8Array(0));
     done();
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
-    if (!this.writableFinished) this.#say('end', new Uint8Array(0));
+    if (!this.writableFinished) this.#sendPiece('end', new Uint8Array(0));
     this.#options.onClosed();
     done(error);
   }
 
-  #say(kind: Kind, bytes: Uint8Array): void {
+  #sendPiece(kind: Kind, bytes: Uint8Array): void {
     if (this.#keys === null) return;
     this.#sent += 1;
-    this.#saidAt = performance.now();
+    this.#sentAt = performance.now();
     const head = new Uint8Array(HEAD_BYTES);
     new DataView(head.buffer).setBigUint64(0, BigInt(this.#sent));
     head[0] = KINDS.indexOf(kind);
-    const box = this.#options.crypto.seal(this.#keys.send, nonceOf(head), bytes);
+    const box = this.#options.crypto.seal(this.#keys.send, pieceNonce(head), bytes);
     const piece = new Uint8Array(HEAD_BYTES + box.length);
     piece.set(head);
     piece.set(box, HEAD_BYTES);
@@ -107,18 +107,18 @@ export class NatsLine extends Duplex {
   }
 }
 
-export function broken(code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT', why: string): Error {
+export function connectionError(code: 'ECONNREFUSED' | 'ECONNRESET' | 'ETIMEDOUT', why: string): Error {
   return Object.assign(new Error(`the connection to a host over NATS ended: ${why}`), { code });
 }
 
 /** The header is the nonce. It is unique under a key because of the sequence number, and it authenticates the kind. */
-function nonceOf(piece: Uint8Array): Uint8Array {
+function pieceNonce(piece: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(piece.subarray(0, HEAD_BYTES));
   return nonce;
 }
 
-function numberOf(piece: Uint8Array): number {
+function pieceSequence(piece: Uint8Array): number {
   let number = 0;
   for (const byte of piece.subarray(1, HEAD_BYTES)) number = number * 256 + byte;
   return number;

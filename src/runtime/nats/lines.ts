@@ -17,11 +17,11 @@ import { assert, concat, equalBytes, fromHex, hex, utf8 } from '../../core/kerne
 import { RegisterError } from '../../core/ports/index.ts';
 import type { Crypto } from '../../core/protocol/index.ts';
 import type { NatsClient } from './client.ts';
-import { broken, type LineKeys, NatsLine } from './line.ts';
+import { connectionError, type LineKeys, NatsLine } from './line.ts';
 
-const PRESENT_MS = 10_000; // the longest delay in discovering a host whose first announcement was missed
-const TEND_MS = 1000;
-const ALONE_MS = 1000; // needed because the server may still list a machine that lost power
+const ANNOUNCE_MS = 10_000; // the longest delay in discovering a host whose first announcement was missed
+const TIMEOUT_CHECK_MS = 1000;
+const DUPLICATE_CHECK_MS = 1000; // needed because the server may still list a machine that lost power
 const CLOSE_MS = 1000;
 const LINES_MAX = 1024; // lines to and from 255 hosts, and as many that are closing
 const NONCE_BYTES = 24;
@@ -30,7 +30,7 @@ const HOST_BYTES = 6;
 const INFO = utf8('skein/nats-line/1');
 
 /** The kind of an encrypted control message. Each kind has its own key, so one cannot be replayed as another. */
-type Meaning = 'knock' | 'answer' | 'present';
+type ControlKind = 'knock' | 'answer' | 'present';
 
 export interface NatsLinesOptions {
   readonly client: NatsClient;
@@ -58,23 +58,23 @@ interface Entry {
 export class NatsLines {
   readonly #options: NatsLinesOptions;
   /** The subject prefix on which this process's lines receive. */
-  readonly #own: string;
-  readonly #all: string;
+  readonly #linePrefix: string;
+  readonly #presenceSubject: string;
   readonly #lines = new Map<string, Entry>();
-  readonly #door: string;
+  readonly #dialSubject: string;
   readonly #subscriptions: Subscription[] = [];
   readonly #timers: readonly NodeJS.Timeout[];
   readonly #unfollow: () => void;
-  #on: Listening | null = null;
+  #listener: Listening | null = null;
 
   /** Rejects with `RegisterError` if another process already uses this host id, or the server denies the necessary subjects. */
   static async open(options: NatsLinesOptions): Promise<NatsLines> {
     const { host, realm, client } = options;
     const lines = new NatsLines(options);
-    const isAlone = await lines.#isAlone();
-    if (isAlone && client.refused === null) return lines;
+    const isHostIdFree = await lines.#isHostIdFree();
+    if (isHostIdFree && client.refused === null) return lines;
     await lines.close();
-    const why = isAlone
+    const why = isHostIdFree
       ? `the NATS server at ${client.name} denies messages between hosts (${client.refused}): allow the user to publish and subscribe to sk.${realm}.>`
       : `host ${host} of realm ${realm} is already connected to ${client.name}: give each host a unique name`;
     throw new RegisterError('failed', why);
@@ -84,14 +84,14 @@ export class NatsLines {
     const { client, realm, host } = options;
     assert(/^[\w-]{1,64}$/.test(realm), `invalid realm "${realm}": use 1 to 64 letters, digits, _ or -`);
     this.#options = options;
-    this.#door = `sk.${realm}.h.${host}`;
-    this.#own = `${this.#door}.${hex(randomBytes(HOST_BYTES))}`;
-    this.#all = `sk.${realm}.c`;
-    this.#subscribe(`${this.#own}.*`, (message) => this.#hear(message));
-    this.#timers = [setInterval(() => this.#tend(), TEND_MS).unref(), setInterval(() => this.#announce(), PRESENT_MS).unref()];
+    this.#dialSubject = `sk.${realm}.h.${host}`;
+    this.#linePrefix = `${this.#dialSubject}.${hex(randomBytes(HOST_BYTES))}`;
+    this.#presenceSubject = `sk.${realm}.c`;
+    this.#subscribe(`${this.#linePrefix}.*`, (message) => this.#onLineMessage(message));
+    this.#timers = [setInterval(() => this.#checkTimeouts(), TIMEOUT_CHECK_MS).unref(), setInterval(() => this.#announce(), ANNOUNCE_MS).unref()];
     this.#unfollow = client.follow((isUp) => {
       if (isUp) return this.#announce();
-      for (const { line } of this.#lines.values()) line.destroy(broken('ECONNRESET', 'the server is unreachable'));
+      for (const { line } of this.#lines.values()) line.destroy(connectionError('ECONNRESET', 'the server is unreachable'));
     });
   }
 
@@ -100,9 +100,9 @@ export class NatsLines {
   }
 
   listen(on: Listening): void {
-    this.#on = on;
-    this.#subscribe(this.#door, (message) => this.#answer(message));
-    this.#subscribe(this.#all, ({ data }) => this.#heardOf(data));
+    this.#listener = on;
+    this.#subscribe(this.#dialSubject, (message) => this.#acceptDial(message));
+    this.#subscribe(this.#presenceSubject, ({ data }) => this.#onAnnouncement(data));
     this.#announce();
   }
 
@@ -111,11 +111,11 @@ export class NatsLines {
     const fresh = new Uint8Array(randomBytes(KEY_BYTES));
     const [id, { line }] = this.#add(fresh, null);
     if (!client.isUp) {
-      setImmediate(() => line.destroy(broken('ECONNRESET', 'the server is unreachable')));
+      setImmediate(() => line.destroy(connectionError('ECONNRESET', 'the server is unreachable')));
       return line;
     }
-    const word = concat(fromHex(self)!, this.#publicOf(fresh));
-    client.connection.publish(`sk.${realm}.h.${host}`, this.#seal('knock', word), { reply: `${this.#own}.${id}` });
+    const payload = concat(fromHex(self)!, this.#publicKeyFor(fresh));
+    client.connection.publish(`sk.${realm}.h.${host}`, this.#seal('knock', payload), { reply: `${this.#linePrefix}.${id}` });
     return line;
   }
 
@@ -129,22 +129,22 @@ export class NatsLines {
     await Promise.race([flushed, new Promise((resolve) => void setTimeout(resolve, CLOSE_MS).unref())]);
   }
 
-  #subscribe(subject: string, hear: (message: Msg) => void): void {
-    const callback = (error: Error | null, message: Msg): void => void (error === null && hear(message));
+  #subscribe(subject: string, onMessage: (message: Msg) => void): void {
+    const callback = (error: Error | null, message: Msg): void => void (error === null && onMessage(message));
     this.#subscriptions.push(this.#options.client.connection.subscribe(subject, { callback }));
   }
 
   /** Dials its own host id before listening. An answer means that another process uses the id. A hung process goes undetected. */
-  async #isAlone(): Promise<boolean> {
+  async #isHostIdFree(): Promise<boolean> {
     const line = this.dial(this.#options.host);
     const answered = new Promise<boolean>((resolve) => {
       line.once('connect', () => resolve(true));
       line.once('error', () => resolve(false));
-      setTimeout(() => resolve(false), ALONE_MS).unref();
+      setTimeout(() => resolve(false), DUPLICATE_CHECK_MS).unref();
     });
-    const isAlone = !(await answered);
+    const isHostIdFree = !(await answered);
     line.destroy();
-    return isAlone;
+    return isHostIdFree;
   }
 
   #add(fresh: Uint8Array, to: string | null): readonly [string, Entry] {
@@ -153,7 +153,7 @@ export class NatsLines {
     const line = new NatsLine({
       crypto,
       publish: (piece) => {
-        if (client.isUp && entry.to !== null) client.connection.publish(entry.to, piece, { reply: `${this.#own}.${id}` });
+        if (client.isUp && entry.to !== null) client.connection.publish(entry.to, piece, { reply: `${this.#linePrefix}.${id}` });
       },
       onClosed: () => void this.#lines.delete(id),
     });
@@ -162,56 +162,56 @@ export class NatsLines {
     return [id, entry];
   }
 
-  #hear({ subject, data, reply, headers }: Msg): void {
-    const entry = this.#lines.get(subject.slice(this.#own.length + 1));
+  #onLineMessage({ subject, data, reply, headers }: Msg): void {
+    const entry = this.#lines.get(subject.slice(this.#linePrefix.length + 1));
     if (entry === undefined) return;
     const { line } = entry;
     if (data.length === 0 && headers?.code === 503)
-      return void line.destroy(broken(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not connected'));
-    if (line.isOpen) return line.hear(data);
+      return void line.destroy(connectionError(line.isOpen ? 'ECONNRESET' : 'ECONNREFUSED', 'the other host is not connected'));
+    if (line.isOpen) return line.receivePiece(data);
     const theirs = this.#unseal('answer', data);
     if (theirs?.length !== KEY_BYTES || reply === undefined) return;
-    const keys = this.#keys(entry.fresh, theirs, this.#publicOf(entry.fresh), theirs);
+    const keys = this.#deriveLineKeys(entry.fresh, theirs, this.#publicKeyFor(entry.fresh), theirs);
     if (keys === null) return;
     entry.to = reply;
     line.open(keys);
   }
 
   /** Accepts a connection request. It also proves that the caller is present, so this host connects back. */
-  #answer({ data, reply = '' }: Msg): void {
-    const word = this.#unseal('knock', data);
-    if (word === null || this.#on === null || this.#lines.size >= LINES_MAX) return;
-    const from = hex(word.subarray(0, HOST_BYTES));
-    const theirs = word.subarray(HOST_BYTES);
+  #acceptDial({ data, reply = '' }: Msg): void {
+    const payload = this.#unseal('knock', data);
+    if (payload === null || this.#listener === null || this.#lines.size >= LINES_MAX) return;
+    const from = hex(payload.subarray(0, HOST_BYTES));
+    const theirs = payload.subarray(HOST_BYTES);
     if (!reply.startsWith(`sk.${this.#options.realm}.h.${from}.`)) return;
     const fresh = new Uint8Array(randomBytes(KEY_BYTES));
-    const own = this.#publicOf(fresh);
-    const keys = this.#keys(fresh, theirs, theirs, own);
+    const own = this.#publicKeyFor(fresh);
+    const keys = this.#deriveLineKeys(fresh, theirs, theirs, own);
     if (keys === null) return;
     const [id, { line }] = this.#add(fresh, reply);
-    this.#options.client.connection.publish(reply, this.#seal('answer', own), { reply: `${this.#own}.${id}` });
-    this.#on.line(line);
+    this.#options.client.connection.publish(reply, this.#seal('answer', own), { reply: `${this.#linePrefix}.${id}` });
+    this.#listener.line(line);
     line.open({ send: keys.receive, receive: keys.send });
-    this.#on.present(from);
+    this.#listener.present(from);
   }
 
-  #heardOf(data: Uint8Array): void {
-    const word = this.#unseal('present', data);
-    if (word?.length === HOST_BYTES) this.#on?.present(hex(word));
+  #onAnnouncement(data: Uint8Array): void {
+    const payload = this.#unseal('present', data);
+    if (payload?.length === HOST_BYTES) this.#listener?.present(hex(payload));
   }
 
   #announce(): void {
     const { client, host } = this.#options;
-    if (this.#on !== null && client.isUp) client.connection.publish(this.#all, this.#seal('present', fromHex(host)!));
+    if (this.#listener !== null && client.isUp) client.connection.publish(this.#presenceSubject, this.#seal('present', fromHex(host)!));
   }
 
-  #tend(): void {
+  #checkTimeouts(): void {
     const now = performance.now();
-    for (const { line } of this.#lines.values()) line.tend(now);
+    for (const { line } of this.#lines.values()) line.checkTimeouts(now);
   }
 
   /** Derives a line's keys, with `send` and `receive` as the dialling side uses them. */
-  #keys(fresh: Uint8Array, theirs: Uint8Array, caller: Uint8Array, answerer: Uint8Array): LineKeys | null {
+  #deriveLineKeys(fresh: Uint8Array, theirs: Uint8Array, caller: Uint8Array, answerer: Uint8Array): LineKeys | null {
     const { crypto, secret } = this.#options;
     const shared = crypto.agree(crypto.agreementKeyPair(fresh).secretKey, theirs);
     if (shared === null || equalBytes(caller, answerer)) return null;
@@ -219,26 +219,26 @@ export class NatsLines {
     return { send: both.slice(0, KEY_BYTES), receive: both.slice(KEY_BYTES) };
   }
 
-  #publicOf(fresh: Uint8Array): Uint8Array {
+  #publicKeyFor(fresh: Uint8Array): Uint8Array {
     return this.#options.crypto.agreementKeyPair(fresh).publicKey;
   }
 
-  #keyFor(meaning: Meaning): Uint8Array {
+  #keyFor(kind: ControlKind): Uint8Array {
     return this.#options.crypto.derive(
       this.#options.secret,
       utf8(this.#options.realm),
-      utf8(`skein/nats-${meaning}/1`),
+      utf8(`skein/nats-${kind}/1`),
       KEY_BYTES,
     );
   }
 
-  #seal(meaning: Meaning, plain: Uint8Array): Uint8Array {
+  #seal(kind: ControlKind, plain: Uint8Array): Uint8Array {
     const nonce = new Uint8Array(randomBytes(NONCE_BYTES));
-    return concat(nonce, this.#options.crypto.seal(this.#keyFor(meaning), nonce, plain));
+    return concat(nonce, this.#options.crypto.seal(this.#keyFor(kind), nonce, plain));
   }
 
-  #unseal(meaning: Meaning, data: Uint8Array): Uint8Array | null {
+  #unseal(kind: ControlKind, data: Uint8Array): Uint8Array | null {
     if (data.length < NONCE_BYTES) return null;
-    return this.#options.crypto.unseal(this.#keyFor(meaning), data.subarray(0, NONCE_BYTES), data.subarray(NONCE_BYTES));
+    return this.#options.crypto.unseal(this.#keyFor(kind), data.subarray(0, NONCE_BYTES), data.subarray(NONCE_BYTES));
   }
 }

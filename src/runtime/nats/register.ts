@@ -18,14 +18,14 @@ import {
 } from '../../core/ports/index.ts';
 import type { Crypto } from '../../core/protocol/index.ts';
 import { fullJitter } from '../../core/structures/retry.ts';
-import { type NatsClient, wordsOf } from './client.ts';
-import { codeOf, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
+import { type NatsClient, errorMessage } from './client.ts';
+import { jetStreamErrorCode, ensureStream, FULL, WRITE_IN_FLIGHT, WRONG_REVISION } from './stream.ts';
 
 const KEYS_MAX = 262_144; // as on one machine: eight per agent in a mesh of 30,000
 const PENDING_MAX = 4096; // one turn's operations for a whole mesh; further calls fail as `unavailable`
-const ROOM_KEYS = 256; // tombstones removed at once when the store is full
+const PURGE_BATCH = 256; // tombstones removed at once when the store is full
 const SWAPS_MAX = 8; // retries when others delete the key during a swap, before failing
-const LOOK_MS = 5000; // an idle watch renews its pull request this often
+const PULL_EXPIRY_MS = 5000; // an idle watch renews its pull request this often
 const REFRESH_MS = 10_000; // loading a large store takes a second or two
 const RETRY_MS = 250;
 const NONCE_BYTES = 24;
@@ -67,7 +67,7 @@ export class NatsRegister implements Register {
   readonly #prepared: Promise<void>;
   #messages: ConsumerMessages | null = null;
   /** The generation of the current watch. Messages from earlier generations are ignored. */
-  #watch = 0;
+  #watchGeneration = 0;
   #seen = 0;
   #pending = 0;
   #closed = false;
@@ -83,7 +83,7 @@ export class NatsRegister implements Register {
     this.#subject = `$KV.skein-${realm}.`;
     const key = (use: string): Uint8Array => crypto.derive(secret, utf8(realm), utf8(`skein/nats-register-${use}/1`), 32);
     this.#keys = { name: key('name'), value: key('value') };
-    this.#unfollow = client.follow((isUp) => void (isUp && this.#watch > 0 && this.#begin()));
+    this.#unfollow = client.follow((isUp) => void (isUp && this.#watchGeneration > 0 && this.#startWatch()));
     this.#prepared = this.#prepare();
     this.#prepared.catch(() => {}); // each operation reports the failure
   }
@@ -110,7 +110,7 @@ export class NatsRegister implements Register {
   }
 
   read(key: string, done: (error: RegisterError | null, entry: Registered | null) => void): void {
-    this.#run<Registered | null>(async () => registeredOf(key, await this.#get(key)), done);
+    this.#run<Registered | null>(async () => toRegistered(key, await this.#get(key)), done);
   }
 
   swap(
@@ -130,7 +130,7 @@ export class NatsRegister implements Register {
       this.#watchers.add(watcher);
       for (const change of known.toSorted((a, b) => a.revision - b.revision)) if (this.#watchers.has(watcher)) onChange(change);
     });
-    if (this.#watch === 0) this.#begin();
+    if (this.#watchGeneration === 0) this.#startWatch();
     return () => {
       clearImmediate(first);
       this.#watchers.delete(watcher);
@@ -145,15 +145,15 @@ export class NatsRegister implements Register {
     });
     // The last message is never deleted, so the watch is certain to reach it.
     const revision = state.last_seq;
-    if (this.#watch === 0 || state.messages === 0 || revision <= this.#seen) return;
+    if (this.#watchGeneration === 0 || state.messages === 0 || revision <= this.#seen) return;
     await new Promise<void>((resolve, reject) => {
-      const late = setTimeout(() => {
+      const timeout = setTimeout(() => {
         this.#waiting.delete(waiting);
         const why = `the coordination store at ${this.#options.client.name} sent no updates for ${REFRESH_MS} ms: check that the NATS user may use $JS.API.>`;
         reject(new RegisterError('unavailable', why));
       }, REFRESH_MS);
       const done = (): void => {
-        clearTimeout(late);
+        clearTimeout(timeout);
         resolve();
       };
       const waiting = { revision, done };
@@ -193,12 +193,12 @@ export class NatsRegister implements Register {
   }
 
   async #swap(key: string, expected: number, value: string | null): Promise<Swapped> {
-    const subject = this.#subjectOf(key);
+    const subject = this.#subjectForKey(key);
     const sealed = this.#seal(key, value);
     // An absent key may have a tombstone, whose revision the publish must then expect.
     let last = expected === 0 ? await this.#get(key) : null;
     for (let tries = 0; tries < SWAPS_MAX; tries++) {
-      if (expected === 0 && last !== null && last.value !== null) return { ok: false, current: registeredOf(key, last) };
+      if (expected === 0 && last !== null && last.value !== null) return { ok: false, current: toRegistered(key, last) };
       try {
         const lastSubjectSequence = expected === 0 ? (last?.revision ?? 0) : expected;
         // oxlint-disable-next-line no-await-in-loop -- the next try depends on it
@@ -206,12 +206,12 @@ export class NatsRegister implements Register {
         if (revision !== null) return { ok: true, revision };
       } catch (error) {
         // oxlint-disable-next-line no-await-in-loop -- as above
-        if (codeOf(error) === FULL && tries === 0 && (await this.#makeRoom())) continue;
+        if (jetStreamErrorCode(error) === FULL && tries === 0 && (await this.#purgeTombstones())) continue;
         throw error;
       }
       // oxlint-disable-next-line no-await-in-loop -- as above
       last = await this.#get(key);
-      if (expected !== 0) return { ok: false, current: registeredOf(key, last) };
+      if (expected !== 0) return { ok: false, current: toRegistered(key, last) };
     }
     throw new RegisterError('unavailable', `${key} was deleted ${SWAPS_MAX} times during this write: try again later`);
   }
@@ -233,21 +233,21 @@ export class NatsRegister implements Register {
   async #publishUntil(subject: string, data: Uint8Array, expected: number, until: number): Promise<number | null> {
     const { records, streams, name } = this.#options.client;
     for (let failures = 1; !this.#closed && Date.now() < until; failures++) {
-      const whole = this.#isReplicated ? (await streams.streams.info(this.#stream)).state.last_seq : null;
-      if (whole !== null && ((await this.#last(subject))?.seq ?? 0) !== expected) return null;
+      const streamSequence = this.#isReplicated ? (await streams.streams.info(this.#stream)).state.last_seq : null;
+      if (streamSequence !== null && ((await this.#last(subject))?.seq ?? 0) !== expected) return null;
       // A server may ignore an expected sequence of 0, but it stores only one message with the same id.
       const condition =
-        whole === null
+        streamSequence === null
           ? { expect: { lastSubjectSequence: expected } }
-          : whole === 0
+          : streamSequence === 0
             ? { msgID: 'first' }
-            : { expect: { lastSequence: whole } };
+            : { expect: { lastSequence: streamSequence } };
       try {
         const { seq, duplicate } = await records.publish(subject, data, condition);
         if (!duplicate) return seq;
       } catch (error) {
-        if (codeOf(error) === WRONG_REVISION && whole === null) return null;
-        if (codeOf(error) !== WRONG_REVISION && codeOf(error) !== WRITE_IN_FLIGHT) throw error;
+        if (jetStreamErrorCode(error) === WRONG_REVISION && streamSequence === null) return null;
+        if (jetStreamErrorCode(error) !== WRONG_REVISION && jetStreamErrorCode(error) !== WRITE_IN_FLIGHT) throw error;
       }
       await sleep(fullJitter(failures, 5, 50, Math.random()));
     }
@@ -255,10 +255,10 @@ export class NatsRegister implements Register {
   }
 
   /** Removes old tombstones, which watchers saw long ago. The newest message is kept, because `refresh` waits for it. */
-  async #makeRoom(): Promise<boolean> {
+  async #purgeTombstones(): Promise<boolean> {
     const deleted = [...this.#known.values()].filter(({ value, revision }) => value === null && revision < this.#seen);
     const { streams } = this.#options.client.streams;
-    const out = deleted.slice(0, ROOM_KEYS).map(async ({ key, revision }) => {
+    const out = deleted.slice(0, PURGE_BATCH).map(async ({ key, revision }) => {
       // The message may be gone already, if another host removed it or the key was written again.
       await streams.deleteMessage(this.#stream, revision, false).catch(() => {});
       if (this.#known.get(key)?.revision === revision) this.#known.delete(key);
@@ -268,7 +268,7 @@ export class NatsRegister implements Register {
   }
 
   async #get(key: string): Promise<Stored | null> {
-    const found = await this.#last(this.#subjectOf(key));
+    const found = await this.#last(this.#subjectForKey(key));
     if (found === null) return null;
     const opened = this.#open(found.data);
     if (opened?.key !== key)
@@ -296,44 +296,44 @@ export class NatsRegister implements Register {
     if (why !== null) return void setImmediate(() => done(new RegisterError('unavailable', why), null));
     this.#pending += 1;
     this.#prepared.then(work).then(
-      (answer) => this.#answer(() => done(null, answer)),
-      (error: unknown) => this.#answer(() => done(this.#error(error), null)),
+      (answer) => this.#complete(() => done(null, answer)),
+      (error: unknown) => this.#complete(() => done(this.#error(error), null)),
     );
   }
 
   /** Calls back outside the promise chain, which would swallow the caller's exceptions. */
-  #answer(call: () => void): void {
+  #complete(call: () => void): void {
     this.#pending -= 1;
     setImmediate(call);
   }
 
   /** Starts the watch, or restarts it after the last message seen. The state of the old consumer is unknown after a reconnect. */
-  #begin(): void {
-    const watch = (this.#watch += 1);
+  #startWatch(): void {
+    const watch = (this.#watchGeneration += 1);
     this.#messages?.stop();
     this.#messages = null;
-    const isOver = (): boolean => this.#closed || watch !== this.#watch;
-    const again = (): void =>
-      void setTimeout(() => void (isOver() || !this.#options.client.isUp || this.#begin()), RETRY_MS).unref();
+    const isOver = (): boolean => this.#closed || watch !== this.#watchGeneration;
+    const scheduleRestart = (): void =>
+      void setTimeout(() => void (isOver() || !this.#options.client.isUp || this.#startWatch()), RETRY_MS).unref();
     const where = { deliver_policy: 'by_start_sequence' as const, opt_start_seq: this.#seen + 1 };
     this.#prepared
       .then(() => this.#options.client.records.consumers.get(this.#stream, where))
       .then((consumer) =>
-        consumer.consume({ expires: LOOK_MS, callback: (message: JsMsg) => void (isOver() || this.#hear(message)) }),
+        consumer.consume({ expires: PULL_EXPIRY_MS, callback: (message: JsMsg) => void (isOver() || this.#onMessage(message)) }),
       )
       .then((messages) => {
         if (isOver()) return messages.stop();
         this.#messages = messages;
-        void messages.closed().then(again, again);
+        void messages.closed().then(scheduleRestart, scheduleRestart);
       })
-      .catch(again);
+      .catch(scheduleRestart);
   }
 
-  #hear({ subject, data, seq }: JsMsg): void {
+  #onMessage({ subject, data, seq }: JsMsg): void {
     if (seq <= this.#seen) return;
     this.#seen = seq;
     const opened = this.#open(data);
-    if (opened !== null && subject === this.#subjectOf(opened.key)) {
+    if (opened !== null && subject === this.#subjectForKey(opened.key)) {
       const change = { ...opened, revision: seq };
       this.#known.set(opened.key, change);
       for (const { prefix, onChange } of this.#watchers) if (opened.key.startsWith(prefix)) onChange(change);
@@ -346,7 +346,7 @@ export class NatsRegister implements Register {
   }
 
   /** Returns the subject for a key: a keyed hash that is the same on every host and reveals nothing about the key. */
-  #subjectOf(key: string): string {
+  #subjectForKey(key: string): string {
     return this.#subject + hex(this.#options.crypto.mac(this.#keys.name, utf8(key)).subarray(0, 16));
   }
 
@@ -366,13 +366,13 @@ export class NatsRegister implements Register {
   #error(cause: unknown): RegisterError {
     if (cause instanceof RegisterError) return cause;
     const { name } = this.#options.client;
-    if (codeOf(cause) === FULL)
+    if (jetStreamErrorCode(cause) === FULL)
       return new RegisterError('full', `the coordination store at ${name} has reached its key or size limit: delete some keys`, {
         cause,
       });
     return new RegisterError(
       'unavailable',
-      `the coordination store at ${name} did not respond (${wordsOf(cause)}): try again later`,
+      `the coordination store at ${name} did not respond (${errorMessage(cause)}): try again later`,
       {
         cause,
       },
@@ -380,6 +380,6 @@ export class NatsRegister implements Register {
   }
 }
 
-function registeredOf(key: string, stored: Stored | null): Registered | null {
+function toRegistered(key: string, stored: Stored | null): Registered | null {
   return stored === null || stored.value === null ? null : { key, value: stored.value, revision: stored.revision };
 }

@@ -46,7 +46,7 @@ export class NatsRequests {
       const answer = this.#assemble(`answer ${frame.subject}`, frame.data);
       if (answer !== null) resolve(answer);
     });
-    void this.#follow();
+    void this.#watchStatus();
   }
 
   /** How long the connection has been down, or null while it is up. */
@@ -163,7 +163,7 @@ export class NatsRequests {
     }
   }
 
-  async #follow(): Promise<void> {
+  async #watchStatus(): Promise<void> {
     for await (const status of this.#connection.status()) {
       if (status.type === 'error' && status.error.name === 'PermissionViolationError') this.refused = status.error.message;
       if (status.type === 'reconnect') this.#downSince = null;

@@ -1,7 +1,7 @@
 /** Creates a JetStream stream within the account's limits, and defines the JetStream error codes that Skein handles. */
 import type { StreamConfig } from '@nats-io/jetstream';
 import { RegisterError } from '../../core/ports/index.ts';
-import { type NatsClient, wordsOf } from './client.ts';
+import { type NatsClient, errorMessage } from './client.ts';
 
 export const WRONG_REVISION = 10071;
 export const FULL = 10077;
@@ -20,7 +20,7 @@ export async function ensureStream(client: NatsClient, config: Partial<StreamCon
   try {
     return (await streams.add(config)).config.num_replicas;
   } catch (cause) {
-    const code = codeOf(cause);
+    const code = jetStreamErrorCode(cause);
     if (code === NAME_TAKEN) return (await streams.info(config.name)).config.num_replicas;
     const bytes = config.max_bytes ?? 0;
     if (code === MAX_BYTES_REQUIRED && bytes === 0) return ensureStream(client, { ...config, max_bytes: BYTES_FIRST });
@@ -31,13 +31,13 @@ export async function ensureStream(client: NatsClient, config: Partial<StreamCon
         ? `copies: ${client.copies} needs that many running JetStream servers in one cluster`
         : null;
     if (remedy === null) throw cause;
-    const why = `the coordination store cannot be created at ${client.name} (${wordsOf(cause)}): ${remedy}`;
+    const why = `the coordination store cannot be created at ${client.name} (${errorMessage(cause)}): ${remedy}`;
     throw new RegisterError('failed', why, { cause });
   }
 }
 
 /** Returns the JetStream error code, or 0 for any other error. */
-export function codeOf(cause: unknown): number {
+export function jetStreamErrorCode(cause: unknown): number {
   const code = (cause as { code?: unknown } | null)?.code;
   return typeof code === 'number' ? code : 0;
 }

@@ -1,16 +1,16 @@
 /** Stores blobs as PostgreSQL rows, keyed by the SHA-256 of their plaintext. */
 import { hash } from 'node:crypto';
-import { messageOf, SkeinError, StorageError } from '../../core/kernel/index.ts';
+import { errorMessage, SkeinError, StorageError } from '../../core/kernel/index.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import type { Blobs } from '../embedded/index.ts';
 import type { Database } from './database.ts';
-import { despiteOutage } from './outage.ts';
+import { retryDuringOutage } from './outage.ts';
 
 /** Returns the blobs of one `owner`, such as a fleet. Calls wait for an unavailable database until `giveUp` is aborted. */
 export function postgresBlobs(database: Database, owner: string, giveUp: AbortSignal, cipher?: StoreCipher | null): Blobs {
   const query = <Row>(text: string, ...values: unknown[]): Promise<Row[]> =>
-    despiteOutage(() => database.query<Row>(text, [owner, ...values]), giveUp).catch((cause: unknown) => {
-      throw new StorageError(`a blob of ${owner} cannot be stored or read: ${messageOf(cause)}`, { cause });
+    retryDuringOutage(() => database.query<Row>(text, [owner, ...values]), giveUp).catch((cause: unknown) => {
+      throw new StorageError(`a blob of ${owner} cannot be stored or read: ${errorMessage(cause)}`, { cause });
     });
   return {
     async put(content) {

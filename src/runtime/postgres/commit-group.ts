@@ -3,7 +3,7 @@
  */
 import { concat } from '../../core/kernel/index.ts';
 import type { Commit, RecordWrite } from '../../core/ports/index.ts';
-import { erasedBy, LEDGER_HEADER_BYTES, LEDGER_KINDS, ledgerKindOf, ledgerLeafOfHash } from '../../core/protocol/ledger.ts';
+import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledgerLeafFromHash } from '../../core/protocol/ledger.ts';
 import type { MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
@@ -11,7 +11,7 @@ import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/s
 const COMMITS_MAX = 1000;
 export const GROUP_BYTES_MAX: number = 4 * 2 ** 20;
 const FIRST_BYTES = 8192; // most groups hold one or two commits
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);
 
 /** The state of one opening of a host by this process, its `holder`. */
 export interface Tenure {
@@ -95,7 +95,7 @@ export class CommitGroup {
       },
       onJournal: (commit, full, window, writes) => {
         if (full !== null) journal.push([this.first + commit, 0, full, writes]);
-        if (window !== null) journal.push([this.first + commit, 1, window, full === null ? writes : NOTHING]);
+        if (window !== null) journal.push([this.first + commit, 1, window, full === null ? writes : EMPTY_BYTES]);
       },
     });
     const puts: SealedGroup['puts'][number][] = [];
@@ -128,12 +128,12 @@ class EntryRows {
   }
 
   add(header: Uint8Array, body: Uint8Array): void {
-    if (ledgerKindOf(header, 0) === LEDGER_KINDS.erasure)
-      for (const index of erasedBy(body, this.#range.size))
+    if (readLedgerKind(header, 0) === LEDGER_KINDS.erasure)
+      for (const index of erasedIndexes(body, this.#range.size))
         if (index < this.#first) this.erased.push([index]);
         else this.rows[index - this.#first]![3] = null;
     const bodyHash = sha256(body);
-    const leaf = ledgerLeafOfHash(header, bodyHash, sha256);
+    const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
     this.rows.push([this.#range.size, header, bodyHash, body, leaf, concat(...this.#range.append(leaf))]);
   }
 }

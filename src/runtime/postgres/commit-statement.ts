@@ -59,13 +59,13 @@ export async function writeGroups(database: Queryable, groups: readonly SealedGr
 
 function parameters(groups: readonly SealedGroup[]): readonly unknown[] {
   /** Returns one array with each row's group position, then one array per column. */
-  const columns = (rowsOf: (group: SealedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
-    const rows = groups.flatMap(rowsOf);
+  const columns = (selectRows: (group: SealedGroup) => readonly (readonly unknown[])[], types: string): unknown[] => {
+    const rows = groups.flatMap(selectRows);
     const values = Array.from(types, (type, column) => {
       const cells = rows.map((row) => row[column]);
       return type === 'b' ? byteaArray(cells as (Uint8Array | null)[]) : cells;
     });
-    return [groups.flatMap((group, n) => rowsOf(group).map(() => n)), ...values];
+    return [groups.flatMap((group, n) => selectRows(group).map(() => n)), ...values];
   };
   // In the type strings, `b` is a column of bytes, `t` of text and `i` of integers.
   return [

@@ -1,6 +1,6 @@
 /** Implements `ErasableStore`, the operations needed to erase or export a user's data, for a host stored in PostgreSQL. */
 import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
-import { bufferOf } from '../embedded/crypto/stream-key.ts';
+import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
 import { type ErasedParts, withoutParts } from '../embedded/store/journal-parts.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
@@ -42,7 +42,7 @@ export async function postgresErasable(
     journal: () => pages((snapshot, span) => journalBlock(snapshot, host, span, PAGE_ROWS)),
     async *entries(mayMatch) {
       for await (const page of pages((snapshot, span) => ledgerBlock(snapshot, host, span, PAGE_ROWS)))
-        yield page.filter(({ body }) => body !== null && mayMatch(bufferOf(body)));
+        yield page.filter(({ body }) => body !== null && mayMatch(asBuffer(body)));
     },
     async eraseParts(parts) {
       for (const one of parts) await database.transaction((transaction) => eraseRow(transaction, host, one)); // oxlint-disable-line no-await-in-loop -- one connection
@@ -66,6 +66,6 @@ async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedP
   if (stored === undefined) return; // pruned meanwhile
   const row = { incarnation, sequence, class: kind, inputs: decrypted(host, stored.inputs), writes: stored.writes };
   const { inputs, writes } = withoutParts(row, parts.slice(3), host.cipher);
-  const sealed = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(bufferOf(inputs).toString()));
+  const sealed = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(asBuffer(inputs).toString()));
   await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...place, sealed, writes]);
 }

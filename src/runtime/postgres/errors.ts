@@ -1,5 +1,5 @@
 /** Converts `pg` errors to a `StoreError` that names the cause. The codes `busy` and `full` mean that a retry may succeed. */
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
 type Known = readonly [pattern: RegExp, code: StoreError['code'], what: string];
@@ -49,7 +49,7 @@ export function databaseError(server: string, cause: unknown): StoreError {
   if (cause instanceof StoreError) return cause;
   const text = codeAndMessage(cause);
   const [, code, what] = KNOWN.find(([pattern]) => pattern.test(text)) ?? [null, 'failed' as const, 'failed'];
-  const message = `PostgreSQL at ${server} ${what} (${messageOf(cause) || text.trim()})`;
+  const message = `PostgreSQL at ${server} ${what} (${errorMessage(cause) || text.trim()})`;
   return new StoreError(code, message, { cause, isRefusal: REFUSAL.test(text) });
 }
 
@@ -59,5 +59,5 @@ export function isConnectionLimit(cause: unknown): boolean {
 }
 
 function codeAndMessage(cause: unknown): string {
-  return `${(cause as { code?: string | number } | null)?.code ?? ''} ${messageOf(cause)}`;
+  return `${(cause as { code?: string | number } | null)?.code ?? ''} ${errorMessage(cause)}`;
 }

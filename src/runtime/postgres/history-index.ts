@@ -3,7 +3,7 @@
  * keys that a block of rows mentions, and readers scan the unindexed rows after the last block. It also trims the journal's
  * window, the inputs that are kept only up to a size limit.
  */
-import { addEntryKeys, addInputKeys, hashOf } from '../embedded/store/history-index.ts';
+import { addEntryKeys, addInputKeys, hashIndexKey } from '../embedded/store/history-index.ts';
 import { WINDOW_BYTES_MAX } from '../embedded/store/history-keeper.ts';
 import { type JournalRow, parseInputs } from '../embedded/store/journal-rows.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
@@ -42,7 +42,7 @@ export async function ledgerBlock(
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<StoredEntry>> {
-  const block = await blockOf(entriesIn(within, host, span), span, rowsMax, ({ index, body }) => [[0, index], body?.length ?? 0]);
+  const block = await collectBlock(entriesIn(within, host, span), span, rowsMax, ({ index, body }) => [[0, index], body?.length ?? 0]);
   return { ...block, rows: block.rows.map((entry) => readableEntry(host, entry)) };
 }
 
@@ -52,14 +52,14 @@ export function journalBlock(
   span: Span,
   rowsMax: number = BLOCK_ROWS,
 ): Promise<Block<JournalRow>> {
-  return blockOf(journalIn(within, host, span), span, rowsMax, (row) => [[row.incarnation, row.sequence], bytesOf(row)]);
+  return collectBlock(journalIn(within, host, span), span, rowsMax, (row) => [[row.incarnation, row.sequence], journalRowBytes(row)]);
 }
 
-export function bytesOf({ inputs, writes }: JournalRow): number {
+export function journalRowBytes({ inputs, writes }: JournalRow): number {
   return inputs.length + writes.length;
 }
 
-async function blockOf<Row>(
+async function collectBlock<Row>(
   all: AsyncIterable<Row>,
   span: Span,
   rowsMax: number,
@@ -90,7 +90,7 @@ export async function nextSpan(
     'keys' in wanted
       ? [
           'MATERIALIZED (SELECT host, log, after, last FROM skein.history_block WHERE keys && $4::integer[])',
-          hashesOf(wanted.keys),
+          hashKeys(wanted.keys),
         ]
       : ['(SELECT * FROM skein.history_block WHERE last_at >= $4 AND first_at <= $5)', wanted.from, wanted.to];
   const [found] = await within.query<Span>(
@@ -127,7 +127,7 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
     }
     const commits = await journalBlock(snapshot, host, span, rowsMax);
     for (const row of commits.isFull ? commits.rows : []) {
-      if (row.class > 0 && row.sequence > 0) windowBytes += bytesOf(row);
+      if (row.class > 0 && row.sequence > 0) windowBytes += journalRowBytes(row);
       for (const input of parseInputs(row).inputs) {
         addInputKeys(input, keys);
         [firstAt, lastAt] = [Math.min(firstAt ?? input.at, input.at), Math.max(lastAt ?? input.at, input.at)];
@@ -137,7 +137,7 @@ async function indexBlock(database: Database, host: StoredHost, log: Log, rowsMa
   });
   if (!block.isFull) return false;
   const insert = 'INSERT INTO skein.history_block VALUES ($1, $2, $3, $4, $5, $6, $7, $8) ON CONFLICT DO NOTHING';
-  await database.query(insert, [host.id, log, span.after, block.last, firstAt, lastAt, windowBytes, hashesOf(keys)]);
+  await database.query(insert, [host.id, log, span.after, block.last, firstAt, lastAt, windowBytes, hashKeys(keys)]);
   return true;
 }
 
@@ -169,6 +169,6 @@ async function indexedTo(from: Queryable, id: number, log: Log): Promise<Place> 
 }
 
 /** Hashes can collide, so readers must check their results. */
-function hashesOf(keys: Iterable<string>): number[] {
-  return Array.from(keys, (key) => hashOf(key) | 0);
+function hashKeys(keys: Iterable<string>): number[] {
+  return Array.from(keys, (key) => hashIndexKey(key) | 0);
 }

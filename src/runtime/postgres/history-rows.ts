@@ -3,7 +3,7 @@
  * bounded memory.
  */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
-import { bufferOf } from '../embedded/crypto/stream-key.ts';
+import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
 import type { Database, Queryable } from './database.ts';
@@ -64,14 +64,14 @@ export async function readableHeads(from: Queryable, fleet: string, source: Ciph
 }
 
 export function decrypted({ cipher }: StoredHost, json: Uint8Array): Uint8Array {
-  return cipher == null ? json : Buffer.from(cipher.decrypt(bufferOf(json).toString()));
+  return cipher == null ? json : Buffer.from(cipher.decrypt(asBuffer(json).toString()));
 }
 
 export function readableEntry(host: StoredHost, entry: StoredEntry): StoredEntry {
   return host.cipher == null || entry.body === null ? entry : { ...entry, body: decrypted(host, entry.body) };
 }
 
-export async function headOf(from: Queryable, { id }: StoredHost): Promise<LedgerHead | null> {
+export async function readLedgerHead(from: Queryable, { id }: StoredHost): Promise<LedgerHead | null> {
   return (await from.query<LedgerHead>(`${HEADS} WHERE id = $1`, [id]))[0] ?? null;
 }
 
@@ -95,7 +95,7 @@ let cursors = 0;
 /**
  * Streams a query's rows through a cursor, inside a transaction. Each page's row count adapts to the size of the previous page.
  */
-export async function* rowsOf<Row extends object>(
+export async function* streamRows<Row extends object>(
   within: Queryable,
   text: string,
   values: readonly unknown[],
@@ -124,7 +124,7 @@ export function storedEntry({ realm, host }: StoredHost, row: EntryRow): StoredE
 
 export async function* entriesIn(within: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<StoredEntry> {
   const query = `${ENTRIES} AND e.index > $2 AND e.index <= $3 ORDER BY e.index`;
-  for await (const row of rowsOf<EntryRow>(within, query, [host.id, after[1], last[1]])) yield storedEntry(host, row);
+  for await (const row of streamRows<EntryRow>(within, query, [host.id, after[1], last[1]])) yield storedEntry(host, row);
 }
 
 /** Streams journal rows. The inputs are decrypted, but the values of the writes are not. */
@@ -133,6 +133,6 @@ export async function* journalIn(within: Queryable, host: StoredHost, { after, l
     SELECT j.incarnation::float8 AS incarnation, j.sequence::float8 AS sequence, class, inputs, writes FROM skein.journal j
     WHERE host = $1 AND (j.incarnation, j.sequence) > ($2, $3) AND (j.incarnation, j.sequence) <= ($4, $5)
     ORDER BY j.incarnation, j.sequence, class`;
-  for await (const row of rowsOf<JournalRow>(within, query, [host.id, ...after, ...last]))
+  for await (const row of streamRows<JournalRow>(within, query, [host.id, ...after, ...last]))
     yield { ...row, inputs: decrypted(host, row.inputs) };
 }

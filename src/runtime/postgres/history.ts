@@ -1,14 +1,14 @@
 /** The `History` port for a host stored in PostgreSQL. Each call reads one snapshot, so the caller need not own the host. */
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../core/ports/history.ts';
 import { StoreError } from '../../core/ports/index.ts';
-import { commitsOf } from '../embedded/store/history.ts';
+import { rowsToCommits } from '../embedded/store/history.ts';
 import { inputsIn, matchingEntries, type MentionsOptions } from '../embedded/store/history-mentions.ts';
 import type { Database, Queryable } from './database.ts';
 import { databaseError } from './errors.ts';
 import { JOURNAL, journalBlock, LEDGER, ledgerBlock, type Log, nextSpan } from './history-index.ts';
-import { headOf, inSnapshot, type Place, type StoredHost, WHOLE_LOG } from './history-rows.ts';
+import { readLedgerHead, inSnapshot, type Place, type StoredHost, WHOLE_LOG } from './history-rows.ts';
 import { checkEntries } from './ledger-proofs.ts';
-import { planPrune, pruningOf } from './prune.ts';
+import { planPrune, readPruningState } from './prune.ts';
 
 type Cursor = readonly [log: Log, after: Place];
 
@@ -50,20 +50,20 @@ export class PostgresHistory implements History {
         this.#host,
         await nextSpan(snapshot, this.#host, JOURNAL, after, bounds),
       );
-      return { commits: commitsOf(rows, this.#host.cipher), cursor: journalCursor(last) };
+      return { commits: rowsToCommits(rows, this.#host.cipher), cursor: journalCursor(last) };
     });
   }
 
   check(indexes: readonly number[], done: HistoryDone<readonly string[]>): void {
     this.#read(done, async (snapshot) => {
-      const head = await headOf(snapshot, this.#host);
+      const head = await readLedgerHead(snapshot, this.#host);
       if (head === null) throw new StoreError('corrupt', `the ledger of ${this.#host.name} was deleted: run skein verify`);
       return checkEntries(snapshot, head, indexes);
     });
   }
 
   prunedBefore(done: HistoryDone<number>): void {
-    this.#read(done, async (snapshot) => (await pruningOf(snapshot, this.#host)).cutoff);
+    this.#read(done, async (snapshot) => (await readPruningState(snapshot, this.#host)).cutoff);
   }
 
   planPrune(before: number, done: HistoryDone<PrunePlan>): void {

@@ -5,15 +5,15 @@ import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { hex } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
-import { type HostRow, layoutOf, storeError } from '../embedded/store/database.ts';
+import { type HostRow, readStoreLayout, storeError } from '../embedded/store/database.ts';
 import { isEncrypted } from '../embedded/store/encryption.ts';
 import { prunedBefore } from '../embedded/store/history-blocks.ts';
-import { keyFile } from '../embedded/store/host-key.ts';
+import { readPublicKeyFile } from '../embedded/store/host-key.ts';
 import { journalRows } from '../embedded/store/journal-rows.ts';
 import { storedEntries } from '../embedded/store/segment.ts';
 import { byteaArray } from './array-parameter.ts';
 import type { Database, Queryable } from './database.ts';
-import { headOf, rowsOf, type StoredHost } from './history-rows.ts';
+import { readLedgerHead, streamRows, type StoredHost } from './history-rows.ts';
 import { verifyBlobs, verifyLedger } from './ledger-verify.ts';
 
 const [BATCH_ROWS, BATCH_BYTES] = [2000, 4 * 2 ** 20];
@@ -34,7 +34,7 @@ export interface ImportedStore {
 }
 
 /** Returns a string that identifies the current state of an embedded store. */
-export function sourceOf({ incarnation, commit_sequence: sequence, ledger_root: root }: HostRow): string {
+export function storeFingerprint({ incarnation, commit_sequence: sequence, ledger_root: root }: HostRow): string {
   return `${incarnation}/${sequence}/${hex(root)}`;
 }
 
@@ -51,9 +51,9 @@ export async function importStore(database: Database, path: string, name: string
       await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0');
       const host = await createHost(transaction, source, name);
       const counts = new Map<string, number>();
-      for (const table of tablesOf(source, path)) counts.set(table.name, await copyTable(transaction, host, table));
+      for (const table of sourceTables(source, path)) counts.set(table.name, await copyTable(transaction, host, table));
       await copyBlobs(transaction, join(dirname(path), 'blobs'), name);
-      const ledger = await verifyLedger(transaction, (await headOf(transaction, host))!, { kept: [] });
+      const ledger = await verifyLedger(transaction, (await readLedgerHead(transaction, host))!, { kept: [] });
       const { blobs, findings } = await verifyBlobs(transaction, name);
       const problem = ledger.findings[0]?.detail ?? findings[0];
       if (problem !== undefined) throw new StoreError('corrupt', `the copy of ${path} fails verification: ${problem}`);
@@ -75,13 +75,13 @@ async function createHost(transaction: Queryable, source: DatabaseSync, name: st
     [realm, host, name, incarnation, sequence, at, length, Buffer.from(root)],
   );
   if (created === undefined) throw new StoreError('failed', `the database already holds the fleet ${name}: use another database`);
-  await transaction.query('INSERT INTO skein.history_import VALUES ($1, $2)', [created.id, sourceOf(row)]);
+  await transaction.query('INSERT INTO skein.history_import VALUES ($1, $2)', [created.id, storeFingerprint(row)]);
   const cutoff = prunedBefore(source);
   if (cutoff > 0) await transaction.query('INSERT INTO skein.history_pruning VALUES ($1, -1, $2, 0)', [created.id, cutoff]);
   return { id: created.id, realm, host, name };
 }
 
-function* tablesOf(source: DatabaseSync, path: string): Generator<Table> {
+function* sourceTables(source: DatabaseSync, path: string): Generator<Table> {
   const select = (query: string): Iterable<Cell[]> =>
     mapped(source.prepare(query).iterate(), (row) => Object.values(row) as Cell[]);
   yield {
@@ -92,7 +92,7 @@ function* tablesOf(source: DatabaseSync, path: string): Generator<Table> {
   yield {
     name: 'ledger_entry',
     columns: { index: 'bigint', header: 'bytea', body_hash: 'bytea', body: 'bytea', leaf: 'bytea', nodes: 'bytea' },
-    rows: mapped(storedEntries(source, layoutOf(source, path), { onDamage: fail }), (entry) => {
+    rows: mapped(storedEntries(source, readStoreLayout(source, path), { onDamage: fail }), (entry) => {
       const { index, header, bodyHash, body, leaf, nodes } = entry;
       return [index, header, bodyHash, body, leaf, nodes];
     }),
@@ -107,23 +107,23 @@ function* tablesOf(source: DatabaseSync, path: string): Generator<Table> {
     columns: { size: 'bigint', note: 'text' },
     rows: select('SELECT size, note FROM checkpoint'),
   };
-  const keys = new Set(keyFile(path).split('\n'));
+  const keys = new Set(readPublicKeyFile(path).split('\n'));
   yield { name: 'ledger_key', columns: { key: 'text' }, rows: [...keys].filter((key) => key !== '').map((key) => [key]) };
 }
 
 /** Every dropped journal block left a marker row for its incarnation. Only the last marker of each incarnation is copied. */
 function* journalCells(source: DatabaseSync): Generator<Cell[]> {
-  const notes = new Map<number, Cell[]>();
+  const markers = new Map<number, Cell[]>();
   for (const { incarnation, sequence, class: kind, inputs, writes } of journalRows(source)) {
     const cells = [incarnation, sequence, kind, inputs, writes];
-    if (sequence === 0 && kind === 1) notes.set(incarnation, cells);
+    if (sequence === 0 && kind === 1) markers.set(incarnation, cells);
     else yield cells;
   }
-  yield* notes.values();
+  yield* markers.values();
 }
 
-function* mapped<T>(all: Iterable<T>, cellsOf: (one: T) => Cell[]): Generator<Cell[]> {
-  for (const one of all) yield cellsOf(one);
+function* mapped<T>(all: Iterable<T>, toCells: (one: T) => Cell[]): Generator<Cell[]> {
+  for (const one of all) yield toCells(one);
 }
 
 function fail(error: Error): never {
@@ -146,7 +146,7 @@ async function copyTable(transaction: Queryable, { id }: StoredHost, { name, col
   };
   let [count, bytes, difference] = [0, 0, 0n];
   for (const row of rows) {
-    difference += digestOf(row);
+    difference += hashRow(row);
     count += 1;
     for (const cell of row) bytes += typeof cell === 'number' ? 0 : (cell?.length ?? 0);
     if (batch.push(row) < BATCH_ROWS && bytes < BATCH_BYTES) continue;
@@ -154,14 +154,14 @@ async function copyTable(transaction: Queryable, { id }: StoredHost, { name, col
     bytes = 0;
   }
   await flush();
-  for await (const row of rowsOf<object>(transaction, `SELECT ${names} FROM skein.${name} WHERE host = $1`, [id]))
-    difference -= digestOf(Object.values(row) as Cell[]);
+  for await (const row of streamRows<object>(transaction, `SELECT ${names} FROM skein.${name} WHERE host = $1`, [id]))
+    difference -= hashRow(Object.values(row) as Cell[]);
   if (difference !== 0n) throw new StoreError('corrupt', `the rows of skein.${name} differ from those that were copied`);
   return count;
 }
 
 /** Returns a row's hash as a number, so that the sum over a table does not depend on row order. */
-function digestOf(row: readonly Cell[]): bigint {
+function hashRow(row: readonly Cell[]): bigint {
   const digest = createHash('sha256');
   for (const cell of row) {
     const content = typeof cell === 'number' ? String(cell) : cell;

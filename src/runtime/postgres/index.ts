@@ -3,7 +3,7 @@ export { Database, type DatabaseOptions, type Queryable } from './database.ts';
 export { checkEncoding, missingPrivileges, trialCommit } from './trial-commit.ts';
 export { migrate } from './migrate.ts';
 export { type PostgresBackend, postgresBackend } from './backend.ts';
-export { despiteOutage } from './outage.ts';
+export { retryDuringOutage } from './outage.ts';
 export { readActiveRecords, readLedger, readRecords } from './records.ts';
 export { PostgresStore } from './store.ts';
 export { migrateStore } from './store-tables.ts';
@@ -17,7 +17,7 @@ export {
   fleetHeads,
   type CipherSource,
   ledgerName,
-  headOf,
+  readLedgerHead,
   decrypted,
   FLEET_REALM,
   OF_FLEET,
@@ -27,9 +27,9 @@ export { applyPrunings, planPrune } from './prune.ts';
 export { sweepBlobs } from './prune-blobs.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { nodeWitnessPath, witnessLedgers } from './witness.ts';
-export { type ImportedStore, importStore, sourceOf } from './import.ts';
+export { type ImportedStore, importStore, storeFingerprint } from './import.ts';
 export { byteaArray } from './array-parameter.ts';
 export { postgresSearch } from './search-tables.ts';
 export { PostgresHistory } from './history.ts';
-export { originOf, proveEntry, recordedKeys } from './ledger-proofs.ts';
+export { hostLedgerOrigin, proveEntry, recordedKeys } from './ledger-proofs.ts';
 export { type KeptNote, verifyBlobs, verifyLedger } from './ledger-verify.ts';

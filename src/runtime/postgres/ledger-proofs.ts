@@ -2,14 +2,14 @@
  * Signed checkpoints of a ledger in PostgreSQL, and its Merkle inclusion and consistency proofs, which read O(log n) rows each.
  */
 import { equalBytes, hex, InvariantError } from '../../core/kernel/index.ts';
-import type { Checkpoint, LedgerPlace, NoteKey, NoteSigner, OpenedNote } from '../../core/protocol/index.ts';
+import type { Checkpoint, LedgerProofData, NoteKey, NoteSigner, OpenedNote } from '../../core/protocol/index.ts';
 import { checkpointText, noteKey, openNote, signNote } from '../../core/protocol/checkpoint.ts';
 import { ledgerNodes } from '../../core/protocol/ledger.ts';
 import type { ReadMerkleNode } from '../../core/structures/index.ts';
 import { checkConsistency, checkInclusion, consistencyPath, inclusionPath } from '../../core/structures/merkle.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../embedded/store/host-key.ts';
-import { wrongBytes } from '../embedded/store/ledger-check.ts';
+import { findEntryDefect } from '../embedded/store/ledger-check.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
@@ -19,7 +19,7 @@ import { ENTRIES, type EntryRow, type LedgerHead, storedEntry, type StoredHost }
 type Root = Pick<Checkpoint, 'size' | 'root'>;
 const NO_NODE = new Uint8Array(32);
 
-export function originOf({ realm, host }: StoredHost): string {
+export function hostLedgerOrigin({ realm, host }: StoredHost): string {
   return ledgerOrigin(realm, host);
 }
 
@@ -32,8 +32,8 @@ export async function recordedKeys(from: Queryable, { id }: StoredHost): Promise
 /** Verifies a signed checkpoint, and that it belongs to this ledger. */
 export function openCheckpoint(note: string, host: StoredHost, keys: readonly NoteKey[]): OpenedNote {
   const opened = openNote(note, keys, verifySignature, sha256);
-  if (!opened.ok || opened.checkpoint.origin === originOf(host)) return opened;
-  return { ok: false, detail: `it belongs to ${opened.checkpoint.origin}, but this ledger is ${originOf(host)}` };
+  if (!opened.ok || opened.checkpoint.origin === hostLedgerOrigin(host)) return opened;
+  return { ok: false, detail: `it belongs to ${opened.checkpoint.origin}, but this ledger is ${hostLedgerOrigin(host)}` };
 }
 
 /**
@@ -41,7 +41,7 @@ export function openCheckpoint(note: string, host: StoredHost, keys: readonly No
  * is kept. It has no timestamp, because the clocks of successive owners cannot order their checkpoints.
  */
 export async function signHead(database: Queryable, head: LedgerHead, signer: NoteSigner): Promise<string> {
-  const note = signNote(checkpointText({ origin: originOf(head), size: head.length, root: head.root }), signer, sha256);
+  const note = signNote(checkpointText({ origin: hostLedgerOrigin(head), size: head.length, root: head.root }), signer, sha256);
   await database.query(
     `WITH recorded AS (INSERT INTO skein.ledger_key VALUES ($1, $4) ON CONFLICT DO NOTHING),
       replaced AS (DELETE FROM skein.ledger_checkpoint WHERE host = $1 AND size > $5 AND size < $2)
@@ -52,7 +52,7 @@ export async function signHead(database: Queryable, head: LedgerHead, signer: No
 }
 
 /** Returns the consistency proof that `later` extends `earlier`, or null if it does not. */
-export async function continuation(
+export async function consistencyProof(
   from: Queryable,
   host: StoredHost,
   earlier: Root,
@@ -71,12 +71,12 @@ export async function continuation(
 export async function checkEntries(from: Queryable, head: LedgerHead, indexes: readonly number[]): Promise<readonly string[]> {
   const opened = head.note === null ? null : openCheckpoint(head.note, head, await recordedKeys(from, head));
   if (opened?.ok === false) return [`the newest checkpoint: ${opened.detail}`];
-  const problemOf = async (index: number): Promise<string | null> => {
+  const checkEntry = async (index: number): Promise<string | null> => {
     const entry = await entryAt(from, head, index);
     if (entry === null) return 'is missing';
     if (entry.pruned) return null;
-    const wrong = wrongBytes(entry);
-    if (wrong !== null) return wrong;
+    const defect = findEntryDefect(entry);
+    if (defect !== null) return defect;
     const isSigned = opened !== null && index < opened.checkpoint.size;
     const { size, root } = isSigned ? opened.checkpoint : { size: head.length, root: head.root };
     const path = await withNodes(from, head, (nodes) => inclusionPath(index, size, nodes, sha256));
@@ -85,7 +85,7 @@ export async function checkEntries(from: Queryable, head: LedgerHead, indexes: r
   };
   const problems: string[] = [];
   for (const index of indexes.toSorted((a, b) => a - b)) {
-    const problem = await problemOf(index);
+    const problem = await checkEntry(index);
     if (problem !== null) problems.push(`entry ${index}: ${problem}`);
   }
   return problems;
@@ -102,7 +102,7 @@ export async function proveEntry(from: Queryable, head: LedgerHead, index: numbe
   const path = await withNodes(from, head, (nodes) => inclusionPath(index, size, nodes, sha256));
   if (path === null) return null;
   return {
-    origin: originOf(head),
+    origin: hostLedgerOrigin(head),
     index,
     header: hex(entry.header),
     bodyHash: hex(entry.bodyHash),
@@ -126,7 +126,7 @@ async function withNodes<T>(from: Queryable, { id }: StoredHost, compute: (nodes
     const needed: number[] = [];
     compute((level, index) => (needed.push((index + 1) * 2 ** level - 1), NO_NODE));
     const query = 'SELECT index, leaf, nodes FROM skein.ledger_entry WHERE host = $1 AND index = ANY($2)';
-    const rows = await from.query<LedgerPlace & { index: string }>(query, [id, needed]);
+    const rows = await from.query<LedgerProofData & { index: string }>(query, [id, needed]);
     const places = new Map(rows.map((row) => [Number(row.index), row]));
     return needed.every((index) => places.has(index)) ? compute(ledgerNodes((index) => places.get(index)!)) : null;
   } catch (error) {

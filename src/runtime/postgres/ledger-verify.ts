@@ -7,13 +7,13 @@ import type { StoredWrite } from '../../core/ports/index.ts';
 import type { NoteKey } from '../../core/protocol/index.ts';
 import { BLOB_FIELD } from '../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
-import { bufferOf } from '../embedded/crypto/stream-key.ts';
+import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import { CheckpointCheck, type DueCheckpoint } from '../embedded/store/checkpoint-check.ts';
 import { JournalCheck } from '../embedded/store/journal-check.ts';
 import { DIGESTED_REALM } from '../embedded/store/journal.ts';
 import { EntryCheck, type LedgerVerdict, withJournal } from '../embedded/store/ledger-check.ts';
 import type { Queryable } from './database.ts';
-import { entriesIn, FLEET_REALM, journalIn, type LedgerHead, OF_FLEET, rowsOf, WHOLE_LOG } from './history-rows.ts';
+import { entriesIn, FLEET_REALM, journalIn, type LedgerHead, OF_FLEET, streamRows, WHOLE_LOG } from './history-rows.ts';
 import { openCheckpoint, recordedKeys } from './ledger-proofs.ts';
 
 const FINDINGS_MAX = 100;
@@ -78,14 +78,14 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
   const takeDue = async (): Promise<void> => {
     for (; row.done !== true && check.isDue(row.value); row = await rows.next())
       check.row(
-        cipher === null ? row.value : { ...row.value, inputs: Buffer.from(decrypt(bufferOf(row.value.inputs).toString())) },
+        cipher === null ? row.value : { ...row.value, inputs: Buffer.from(decrypt(asBuffer(row.value.inputs).toString())) },
       );
   };
   for await (const entry of entriesIn(snapshot, head, WHOLE_LOG)) if (check.entry(entry)) await takeDue();
   check.endLedger();
   await takeDue();
   const records = 'SELECT room, "table", key, version, value FROM skein.record WHERE host = $1';
-  for await (const { key, value, ...record } of rowsOf<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [head.id]))
+  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [head.id]))
     check.record({ ...record, key: key.toString(), value: decrypt(value) });
   const absent = `SELECT named FROM unnest($2::text[]) AS named
     WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;
@@ -120,7 +120,7 @@ export async function verifyBlobs(
     return plain !== null && hash('sha256', plain) === sha256;
   };
   const hashed = `SELECT sha256, encode(sha256(content), 'hex') AS found FROM skein.blob WHERE owner = $1`;
-  for await (const { sha256, found } of rowsOf<{ sha256: string; found: string }>(snapshot, hashed, [fleet])) {
+  for await (const { sha256, found } of streamRows<{ sha256: string; found: string }>(snapshot, hashed, [fleet])) {
     if (found !== sha256 && cipher === 'no-key') unchecked += 1;
     else blobs += 1;
     if (found === sha256 || cipher === 'no-key' || findings.length === FINDINGS_MAX) continue;

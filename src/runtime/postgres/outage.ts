@@ -6,7 +6,7 @@ import { fullJitter } from '../../core/structures/retry.ts';
 const [FIRST_MS, LONGEST_MS] = [20, 500];
 
 /** Retries `attempt` while the database is unavailable. Once `giveUp` is aborted, rejects with the last error instead. */
-export async function despiteOutage<T>(attempt: () => Promise<T>, giveUp: AbortSignal): Promise<T> {
+export async function retryDuringOutage<T>(attempt: () => Promise<T>, giveUp: AbortSignal): Promise<T> {
   for (let failures = 1; ; failures++) {
     try {
       return await attempt();

@@ -50,8 +50,8 @@ export class Primary {
     const connection = this.#connections.get(client);
     // If the connection has ended, its next query reports that.
     if (connection === undefined || connection.timeline !== null) return true;
-    connection.timeline = await timelineOf(client);
-    if (connection.timeline !== null) this.#found(connection.server, connection.timeline);
+    connection.timeline = await readTimeline(client);
+    if (connection.timeline !== null) this.#adoptPrimary(connection.server, connection.timeline);
     return connection.timeline !== null;
   }
 
@@ -71,9 +71,9 @@ export class Primary {
         await client.connect();
         return client;
       });
-      const timeline = await timelineOf(probe);
+      const timeline = await readTimeline(probe);
       if (timeline === null) return;
-      this.#found(server, timeline);
+      this.#adoptPrimary(server, timeline);
       if (server === this.#current) await this.#onReached(probe);
     } catch {
       // The overdue request reports its own failure.
@@ -84,7 +84,7 @@ export class Primary {
     }
   }
 
-  #found(server: number, timeline: number): void {
+  #adoptPrimary(server: number, timeline: number): void {
     if (timeline < this.#timeline) return;
     [this.#current, this.#timeline] = [server, timeline];
     for (const [client, other] of this.#connections)
@@ -98,7 +98,7 @@ export function sever(client: Pg.Client): void {
 }
 
 /** Returns the server's timeline id, null for a standby, or 0 if the server does not expose its write-ahead log position. */
-async function timelineOf(client: Pg.Client): Promise<number | null> {
+async function readTimeline(client: Pg.Client): Promise<number | null> {
   const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
   if (rows[0]!.standby) return null;
   return client.query<{ file: string }>('SELECT pg_walfile_name(pg_current_wal_lsn()) AS file').then(

@@ -4,10 +4,10 @@
  */
 import { hash } from 'node:crypto';
 import type { PruneRecord } from '../../core/ports/history.ts';
-import { bufferOf } from '../embedded/crypto/stream-key.ts';
+import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import { unpackWrites } from '../embedded/store/packing.ts';
 import { blobNamesIn, type SweptBlobs } from '../embedded/store/prune-blobs.ts';
-import { keptRows, Ranges, timeOf } from '../embedded/store/prune-record.ts';
+import { keptRows, Ranges, journalRowTime } from '../embedded/store/prune-record.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';
 import type { Database, Queryable } from './database.ts';
 import {
@@ -16,7 +16,7 @@ import {
   inSnapshot,
   journalIn,
   readableHeads,
-  rowsOf,
+  streamRows,
   type StoredHost,
   WHOLE_LOG,
 } from './history-rows.ts';
@@ -64,7 +64,7 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
   const unused = new Set<string>();
   const kept: string[] = [];
   const all = `SELECT sha256, ${IS_OLD} AS "isOld" FROM skein.blob WHERE owner = $1`;
-  for await (const { sha256, isOld } of rowsOf<{ sha256: string; isOld: boolean }>(snapshot, all, ageValues(sweep)))
+  for await (const { sha256, isOld } of streamRows<{ sha256: string; isOld: boolean }>(snapshot, all, ageValues(sweep)))
     if (isOld) unused.add(sha256);
     else kept.push(sha256);
   const mark = (text: string): void => {
@@ -73,7 +73,7 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
   };
   const hosts = unused.size === 0 ? [] : await readableHeads(snapshot, fleet, keys);
   for (const host of hosts)
-    for await (const text of textsOf(snapshot, host, assume?.get(host.id))) {
+    for await (const text of referencingTexts(snapshot, host, assume?.get(host.id))) {
       mark(text);
       if (unused.size === 0) return [];
     }
@@ -88,20 +88,20 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
   return [...unused];
 }
 
-async function* textsOf(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
+async function* referencingTexts(snapshot: Queryable, host: StoredHost, assume: PruneRecord | undefined): AsyncGenerator<string> {
   const { cipher } = host;
   const records = 'SELECT key, value FROM skein.record WHERE host = $1';
-  for await (const { key, value } of rowsOf<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
+  for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, records, [host.id]))
     yield* [cipher?.decrypt(value) ?? value, key.toString()];
   const open = assume === undefined ? new Set<string>() : await openKeys(snapshot, host);
   let time = 0;
   for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {
-    if (assume !== undefined && keptRows([row], (time = timeOf(row) ?? time), assume.before, open).removed > 0) continue;
-    yield* [row.inputs, row.writes].map((bytes) => bufferOf(bytes).toString('latin1'));
+    if (assume !== undefined && keptRows([row], (time = journalRowTime(row) ?? time), assume.before, open).removed > 0) continue;
+    yield* [row.inputs, row.writes].map((bytes) => asBuffer(bytes).toString('latin1'));
     if (cipher != null) for (const { value } of unpackWrites(row.writes)) yield cipher.decrypt(value ?? '');
   }
   const pruned = new Ranges(assume?.pruned ?? []);
   const bodies = 'SELECT index, body FROM skein.ledger_entry WHERE host = $1 AND body IS NOT NULL';
-  for await (const { index, body } of rowsOf<{ index: string; body: Buffer }>(snapshot, bodies, [host.id]))
-    if (!pruned.has(Number(index))) yield bufferOf(decrypted(host, body)).toString('latin1');
+  for await (const { index, body } of streamRows<{ index: string; body: Buffer }>(snapshot, bodies, [host.id]))
+    if (!pruned.has(Number(index))) yield asBuffer(decrypted(host, body)).toString('latin1');
 }

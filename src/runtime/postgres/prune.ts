@@ -5,11 +5,11 @@
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
-import { wrongBytes } from '../embedded/store/ledger-check.ts';
+import { findEntryDefect } from '../embedded/store/ledger-check.ts';
 import { LedgerPruning } from '../embedded/store/prune-ledger.ts';
-import { addKeptCommits, addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, timeOf } from '../embedded/store/prune-record.ts';
+import { addKeptCommits, addOpenKeys, keptRows, OPEN_TABLES, parsePruneRecord, journalRowTime } from '../embedded/store/prune-record.ts';
 import type { Database, Queryable } from './database.ts';
-import { bytesOf, JOURNAL, LEDGER } from './history-index.ts';
+import { journalRowBytes, JOURNAL, LEDGER } from './history-index.ts';
 import {
   ENTRIES,
   entriesIn,
@@ -18,7 +18,7 @@ import {
   journalIn,
   OF_FLEET,
   readableEntry,
-  rowsOf,
+  streamRows,
   storedEntry,
   type StoredHost,
   WHOLE_LOG,
@@ -29,45 +29,45 @@ import { postgresSearch } from './search-tables.ts';
 const STATEMENT_ROWS = 2000;
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
 
-interface Pruning {
+interface PruningState {
   /** The ledger index of the last pruning that was applied. */
   readonly entry: number;
   readonly cutoff: number;
   readonly settled: number;
 }
 
-export async function pruningOf(from: Queryable, { id }: StoredHost): Promise<Pruning> {
+export async function readPruningState(from: Queryable, { id }: StoredHost): Promise<PruningState> {
   const query = 'SELECT entry::float8, cutoff::float8, settled::float8 FROM skein.history_pruning WHERE host = $1';
-  return (await from.query<Pruning>(query, [id]))[0] ?? { entry: -1, cutoff: 0, settled: 0 };
+  return (await from.query<PruningState>(query, [id]))[0] ?? { entry: -1, cutoff: 0, settled: 0 };
 }
 
 export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
-  const { settled } = await pruningOf(snapshot, host);
+  const { settled } = await readPruningState(snapshot, host);
   const kept = new Set(open);
   const onKept = (row: JournalRow): void => addKeptCommits([row], host.host, before, kept);
   const journal = { commits: 0, bytes: 0 };
   for await (const row of expiredRows(snapshot, host, before, open, onKept)) {
     journal.commits += 1;
-    journal.bytes += bytesOf(row);
+    journal.bytes += journalRowBytes(row);
   }
   const pruning = new LedgerPruning(before, kept, {
-    bytesOf: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
+    freedBytes: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
     decrypt: (entry) => readableEntry(host, entry),
   });
   for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] }))
-    if (!entry.pruned && !pruning.next(entry, wrongBytes(entry) !== null)) break;
+    if (!entry.pruned && !pruning.next(entry, findEntryDefect(entry) !== null)) break;
   return pruning.finish(journal);
 }
 
 /** Applies the recorded prunings that are not done yet. Returns the ledger index of the last one, or -1. */
 export async function applyPrunings(database: Database, host: StoredHost, signal?: AbortSignal): Promise<number> {
-  let { entry: done } = await pruningOf(database, host);
+  let { entry: done } = await readPruningState(database, host);
   for (const row of await database.query<EntryRow>(`${ENTRIES} AND e.index > $2 AND ${IS_ERASURE} ORDER BY e.index`, [
     host.id,
     done,
   ])) {
-    const isSound = row.body !== null && wrongBytes(storedEntry(host, row)) === null;
+    const isSound = row.body !== null && findEntryDefect(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
     if (record === null) continue;
     await postgresSearch(database, host).prune(record.before); // first, so that no indexer skips over the pruned commits
@@ -83,11 +83,11 @@ export async function openKeys(snapshot: Queryable, { realm, name, cipher }: Sto
   const keys = new Set<string>();
   const query = `SELECT key, value FROM skein.record
     WHERE host = ANY (ARRAY(SELECT id FROM skein.host WHERE ${OF_FLEET})) AND room = $3 AND "table" = $4`;
-  for (const [room, table] of OPEN_TABLES)
-    for await (const { key, value } of rowsOf<{ key: Buffer; value: string }>(snapshot, query, [
+  for (const [actor, table] of OPEN_TABLES)
+    for await (const { key, value } of streamRows<{ key: Buffer; value: string }>(snapshot, query, [
       realm,
       name.split('/')[0],
-      room,
+      actor,
       table,
     ]))
       addOpenKeys(table, key.toString(), cipher?.decrypt(value) ?? value, keys);
@@ -105,7 +105,7 @@ export async function* expiredRows(
   const waiting: JournalRow[] = [];
   let time: number | undefined;
   for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {
-    time = timeOf(row) ?? time;
+    time = journalRowTime(row) ?? time;
     waiting.push(row);
     if (time === undefined) continue;
     if (time >= before) return;
@@ -148,7 +148,7 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
  * Records the progress, and deletes index blocks whose rows are gone. The last block of each log stays, to mark the index's end.
  */
 async function finish(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
-  const { settled } = await pruningOf(database, host);
+  const { settled } = await readPruningState(database, host);
   await database.query(
     `WITH next AS (
        SELECT coalesce((

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { InvalidOptionError, messageOf } from '../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage } from '../../core/kernel/index.ts';
 
 /** The URL parameters to replace. Null removes one. */
 type Changes = Readonly<Record<string, string | null>>;
@@ -40,11 +40,11 @@ export function tlsAttempts(
 /** Whether a server that refused a connection with TLS might accept one without, or the reverse. */
 export function mayAcceptOtherTransport(error: unknown): boolean {
   const { code = '' } = error as { readonly code?: string };
-  return lacksTls(error) || /^(28000$|ERR_SSL_)/.test(code) || (code === '08P01' && /SSL required/.test(messageOf(error)));
+  return lacksTls(error) || /^(28000$|ERR_SSL_)/.test(code) || (code === '08P01' && /SSL required/.test(errorMessage(error)));
 }
 
 export function lacksTls(error: unknown): boolean {
-  return /does not support SSL/.test(messageOf(error));
+  return /does not support SSL/.test(errorMessage(error));
 }
 
 function defaultRootCertificate(): string | null {

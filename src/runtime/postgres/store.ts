@@ -26,7 +26,7 @@ import { DIGESTED_REALM, PendingInputs } from '../embedded/store/journal.ts';
 import { CommitGroup, type Tenure } from './commit-group.ts';
 import { writeGroup } from './commit-statement.ts';
 import { databaseError } from './errors.ts';
-import { despiteOutage } from './outage.ts';
+import { retryDuringOutage } from './outage.ts';
 import { readActiveRecords, readLedger, readRecords } from './records.ts';
 import { writeShared } from './shared-commits.ts';
 import { migrateStore } from './store-tables.ts';
@@ -72,7 +72,7 @@ export class PostgresStore implements Store, Ledger, Journal {
       this.#session = { tenure, inputs: new PendingInputs(), waiting: [], ended, nextSequence: 1, writing: null, failure: null };
       return { incarnation: tenure.incarnation, records };
     });
-    this.#changing = this.#answer(opening, done, null);
+    this.#changing = this.#callBack(opening, done, null);
   }
 
   record(input: JournalInput, keep: JournalClass): void {
@@ -114,13 +114,13 @@ export class PostgresStore implements Store, Ledger, Journal {
     const reading = this.#reading((host) =>
       Promise.all(queries.map(async (query) => decryptRecords(cipher, await readRecords(database, host, query)))),
     );
-    void this.#answer(reading, done, []);
+    void this.#callBack(reading, done, []);
   }
 
   read(index: number, count: number, done: (error: StoreError | null, entries: readonly LedgerEntry[]) => void): void {
     assert(Number.isInteger(count) && count >= 1 && count <= 1000, `a ledger read must be for 1 to 1000 entries, not ${count}`);
     const reading = this.#reading((host) => readLedger(this.#options.database, host, { index, count }));
-    void this.#answer(reading, done, []);
+    void this.#callBack(reading, done, []);
   }
 
   close(done: () => void): void {
@@ -132,7 +132,7 @@ export class PostgresStore implements Store, Ledger, Journal {
       await database.query(release, [realm, host, this.#holder]);
     });
     // Errors are ignored: if the holder could not be cleared, the next holder fences it off.
-    this.#changing = this.#answer(closing, () => done(), undefined);
+    this.#changing = this.#callBack(closing, () => done(), undefined);
   }
 
   /** Stops waiting for the database and fails every unsent commit. Call it when this process has lost the host's lease. */
@@ -151,11 +151,11 @@ export class PostgresStore implements Store, Ledger, Journal {
     const session = this.#session;
     if (session === null) throw new StoreError('failed', `${this.#name} is closed: open it`);
     if (session.failure !== null) throw session.failure;
-    return despiteOutage(() => read(session.tenure.id), session.ended.signal);
+    return retryDuringOutage(() => read(session.tenure.id), session.ended.signal);
   }
 
   /** Calls back outside the promise chain, which would swallow the caller's exceptions. */
-  #answer<T, F>(work: Promise<T>, done: (error: StoreError | null, value: T | F) => void, fallback: F): Promise<void> {
+  #callBack<T, F>(work: Promise<T>, done: (error: StoreError | null, value: T | F) => void, fallback: F): Promise<void> {
     return work.then(
       (value) => process.nextTick(done, null, value),
       (error: unknown) => process.nextTick(done, databaseError(this.#options.database.name, error), fallback),
@@ -165,9 +165,9 @@ export class PostgresStore implements Store, Ledger, Journal {
   async #finishWriting(): Promise<void> {
     const session = this.#session;
     if (session === null) return;
-    const late = setTimeout(() => session.ended.abort(), CLOSING_MS);
+    const timeout = setTimeout(() => session.ended.abort(), CLOSING_MS);
     await session.writing;
-    clearTimeout(late);
+    clearTimeout(timeout);
     session.failure ??= new StoreError('failed', `${this.#name} is closed: open it`);
     session.ended.abort();
   }
@@ -188,12 +188,12 @@ export class PostgresStore implements Store, Ledger, Journal {
     const sealed = group.seal();
     let attempts = 0; // a retry is not batched, in case this host caused the failure
     const attempt = async (): Promise<StoreError | null> =>
-      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed)) ? null : this.#settle(tenure, group);
-    return despiteOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
+      (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed)) ? null : this.#diagnoseUnwritten(tenure, group);
+    return retryDuringOutage(attempt, ended.signal).catch((error: unknown) => databaseError(database.name, error));
   }
 
   /** Determines why a statement wrote nothing. Returns null if an earlier attempt had committed and only its reply was lost. */
-  async #settle({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
+  async #diagnoseUnwritten({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
     // This is an UPDATE because only a write waits until a synchronous standby has the data that it reads.
     const [row] = await this.#options.database.query<{ incarnation: string; holder: string | null; commit_sequence: string }>(
       'UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence',

@@ -62,7 +62,7 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
     throw new StoreError('busy', `${realm}/${name} in PostgreSQL at ${database.name} is held by another process`);
   const { id } = row;
   const incarnation = Number(row.incarnation) + 1;
-  const range = await resumedLedger(transaction, row, `${realm}/${name}`);
+  const range = await restoreMerkleRange(transaction, row, `${realm}/${name}`);
   const advance = 'UPDATE skein.host SET incarnation = $2, holder = $3, commit_sequence = 0 WHERE id = $1';
   await transaction.query(advance, [id, incarnation, holder]);
   if (journal !== undefined) {
@@ -77,7 +77,7 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
  * Restores the Merkle state of the ledger. It must match the host's row, since appending to a truncated ledger would hide the
  * damage.
  */
-async function resumedLedger(from: Queryable, row: HostRow, name: string): Promise<MerkleRange> {
+async function restoreMerkleRange(from: Queryable, row: HostRow, name: string): Promise<MerkleRange> {
   const length = Number(row.ledger_length);
   const needed: number[] = [];
   merklePeaks(length, (level, index) => {

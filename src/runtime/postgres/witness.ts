@@ -12,11 +12,11 @@ import { readWitness, WitnessFile } from '../embedded/store/witness.ts';
 import type { Database } from './database.ts';
 import { type FleetStores, locatedHeads, unreachedLedgers } from './fleet-stores.ts';
 import { type LedgerHead, ledgerName } from './history-rows.ts';
-import { continuation, openCheckpoint, originOf, recordedKeys, signHead } from './ledger-proofs.ts';
+import { consistencyProof, openCheckpoint, hostLedgerOrigin, recordedKeys, signHead } from './ledger-proofs.ts';
 
 /** Returns the path of a node's witness file. The key that signs checkpoints is in `signer/` beside it. */
-export function nodeWitnessPath(home: string, fleet: string): string {
-  return join(home, 'cluster', fleet, 'witness', 'seen.db');
+export function nodeWitnessPath(stateDirectory: string, fleet: string): string {
+  return join(stateDirectory, 'cluster', fleet, 'witness', 'seen.db');
 }
 
 /** Returns the node's key as a signer named `name`. `path` is the node's witness file. */
@@ -33,16 +33,16 @@ export async function witnessLedgers(
   path: string,
   maySign: (head: LedgerHead) => boolean,
 ): Promise<readonly string[]> {
-  const away = unreachedLedgers(unreached);
-  const logs = (readWitness(path)?.logs ?? []).filter(({ name }) => !away.has(name));
+  const unreachable = unreachedLedgers(unreached);
+  const logs = (readWitness(path)?.logs ?? []).filter(({ name }) => !unreachable.has(name));
   const heads = await locatedHeads(databases, fleet, null);
   const problems = logs
-    .filter(({ origin }) => !heads.some((head) => originOf(head) === origin))
+    .filter(({ origin }) => !heads.some((head) => hostLedgerOrigin(head) === origin))
     .map(({ name }) => `the ledger ${name} was countersigned but is missing`);
   const file = new WitnessFile(path);
   try {
     for (const head of heads) {
-      const known = parseNote(logs.find(({ origin }) => origin === originOf(head))?.note ?? '')?.checkpoint ?? null;
+      const known = parseNote(logs.find(({ origin }) => origin === hostLedgerOrigin(head))?.note ?? '')?.checkpoint ?? null;
       const problem = await witnessLedger(head.database, head, known, { file, path, maySign: maySign(head) });
       if (problem !== null) problems.push(`the ledger ${ledgerName(head)} ${problem}`);
     }
@@ -58,9 +58,9 @@ async function witnessLedger(
   known: Checkpoint | null,
   { file, path, maySign }: { readonly file: WitnessFile; readonly path: string; readonly maySign: boolean },
 ): Promise<string | null> {
-  const end = { origin: originOf(head), size: head.length, root: head.root };
+  const end = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
   const isContinued = async (earlier: Checkpoint): Promise<boolean> =>
-    (await continuation(database, head, earlier, end)) !== null;
+    (await consistencyProof(database, head, earlier, end)) !== null;
   if (known !== null && !(await isContinued(known))) return `does not continue the ${known.size} entries that this node has seen`;
   let newest: { readonly note: string; readonly checkpoint: Checkpoint } | null = null;
   if (head.note !== null && parseNote(head.note)?.checkpoint.size !== known?.size) {
@@ -73,7 +73,7 @@ async function witnessLedger(
     newest = { note: await signHead(database, head, nodeSigner(path, end.origin)), checkpoint: end };
   }
   if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
-  const proof = known === null ? [] : await continuation(database, head, known, newest.checkpoint);
-  const seen = file.look({ name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) }, Date.now());
+  const proof = known === null ? [] : await consistencyProof(database, head, known, newest.checkpoint);
+  const seen = file.countersignOffer({ name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) }, Date.now());
   return seen.ok ? null : `was rewritten: ${seen.detail}`;
 }

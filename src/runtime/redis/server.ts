@@ -1,5 +1,5 @@
 /** A connection to Redis or Valkey that is opened by the first command, and reopened after a failure. */
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 
 const CONNECT_MS = 5000;
@@ -32,7 +32,7 @@ export class RedisServer {
     } catch (cause) {
       if (this.#connection === connecting) this.close();
       if (cause instanceof StoreError) throw cause;
-      const why = messageOf(cause) || String((cause as NodeJS.ErrnoException).code);
+      const why = errorMessage(cause) || String((cause as NodeJS.ErrnoException).code);
       if (REFUSED.test(why)) throw new StoreError('failed', `${this.name} refused the request: ${why}`, { cause });
       throw new StoreError('busy', `${this.name} is unavailable: ${why}`, { cause });
     } finally {

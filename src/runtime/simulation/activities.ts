@@ -3,7 +3,7 @@
  * which a crash, a cancellation or a deadline can strike. While the host lives, each start has exactly one outcome. If the host
  * crashes, the outcome is lost, and the activity either stops or continues for some steps as an orphan.
  */
-import { type Millis, PassingMap, type Random } from '../../core/kernel/index.ts';
+import { type Millis, HighChurnMap, type Random } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
 import type { Scheduled, Timeline } from './timeline.ts';
 
@@ -13,7 +13,7 @@ export interface ActivityStep {
   readonly wait: Millis;
 }
 
-export interface ActivityScene {
+export interface SimActivityContext {
   readonly request: ActivityRequest;
   /** A random stream for this start only. A rerun gets a different one. */
   readonly random: Random;
@@ -21,7 +21,7 @@ export interface ActivityScene {
 
 export interface SimActivity<P = never, R = unknown> {
   /** `finally` blocks run if the activity is stopped from outside. */
-  run(payload: P, scene: ActivityScene): Generator<ActivityStep, Outcome<R>, void>;
+  run(payload: P, context: SimActivityContext): Generator<ActivityStep, Outcome<R>, void>;
   /** Whether it can keep running after its host crashes. False for programs that the process supervisor kills with the host. */
   readonly orphan: boolean;
 }
@@ -65,7 +65,7 @@ export class SimActivities implements Activities {
   readonly #activityFailed: () => number;
   readonly #orphanStep: () => number;
   readonly #reaches: (request: ActivityRequest, step: string) => boolean;
-  readonly #running = new PassingMap<Running, true>();
+  readonly #running = new HighChurnMap<Running, true>();
   /** Start counts by idempotency key. They seed each run's random stream, which is thus independent of other activities. */
   readonly #starts = new Map<string, number>();
 
@@ -88,7 +88,7 @@ export class SimActivities implements Activities {
   }
 
   /** Counts the running activities of this name, excluding orphans and those being cancelled. */
-  inHand(name: string): number {
+  runningCount(name: string): number {
     let count = 0;
     for (const { request, orphan, cancelling, outcome } of this.#running.keys())
       if (request.name === name && !orphan && !cancelling && outcome === null) count += 1;
@@ -102,7 +102,7 @@ export class SimActivities implements Activities {
     const random = this.#random.stream(`${request.idempotencyKey}/${starts}`);
     const running: Running = {
       request,
-      steps: activity === undefined ? missing(request) : activity.run(request.payload as never, { request, random }),
+      steps: activity === undefined ? unknownActivity(request) : activity.run(request.payload as never, { request, random }),
       done,
       failIn: random.chance(this.#activityFailed()) ? random.below(5) : -1,
       outcome: null,
@@ -120,10 +120,10 @@ export class SimActivities implements Activities {
     }
   }
 
-  cancel(room: string, key: string, fence: number): void {
+  cancel(actor: string, key: string, fence: number): void {
     for (const running of this.#running.keys()) {
       const { request } = running;
-      if (running.orphan || request.room !== room || request.key !== key || request.fence !== fence) continue;
+      if (running.orphan || request.room !== actor || request.key !== key || request.fence !== fence) continue;
       running.cancelling = true;
       // Killing takes time, so the activity may finish first.
       this.#timeline.after(1 + this.#random.below(CANCEL_LATENCY_MAX), () =>
@@ -195,6 +195,6 @@ export class SimActivities implements Activities {
 }
 
 // oxlint-disable-next-line require-yield -- it fails before its first step
-function* missing(request: ActivityRequest): Generator<ActivityStep, Outcome, void> {
+function* unknownActivity(request: ActivityRequest): Generator<ActivityStep, Outcome, void> {
   return { status: 'failed', retryable: false, detail: `unknown activity ${request.name}` };
 }

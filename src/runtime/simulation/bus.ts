@@ -6,7 +6,7 @@
 import type { Millis, Random } from '../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../core/ports/index.ts';
 import {
-  addressOf,
+  deliveryAddress,
   type Envelope,
   Exchange,
   type ExchangeOptions,
@@ -24,7 +24,7 @@ export interface SimBusOptions extends Partial<Omit<ExchangeOptions, 'onReady'>>
   readonly now?: () => Millis;
 }
 
-const ORDERS_MAX = 64 * 1024; // beyond this size, idle entries of `#lastAt` are dropped
+const LANES_MAX = 64 * 1024; // beyond this size, idle entries of `#lastAt` are dropped
 
 export class SimBus implements Bus, Membership {
   readonly #timeline: Timeline;
@@ -56,9 +56,9 @@ export class SimBus implements Bus, Membership {
   }
 
   send(envelope: Envelope): void {
-    for (const address of this.#exchange.targets(addressOf(envelope))) {
-      this.#carry(envelope, address);
-      if (this.#random.chance(this.#duplicate())) this.#carry(envelope, address);
+    for (const address of this.#exchange.targets(deliveryAddress(envelope))) {
+      this.#transmit(envelope, address);
+      if (this.#random.chance(this.#duplicate())) this.#transmit(envelope, address);
     }
   }
 
@@ -86,12 +86,12 @@ export class SimBus implements Bus, Membership {
     this.#exchange.leave(address, from);
   }
 
-  #carry(envelope: Envelope, address: string): void {
+  #transmit(envelope: Envelope, address: string): void {
     const lane = `${envelope.source}\0${address}\0${envelope.priority}`;
     const delay = 1 + this.#random.below(this.#messageDelayMax());
     const at = Math.max(this.#lastAt.get(lane) ?? 0, this.#timeline.now + delay);
     this.#lastAt.set(lane, at);
-    if (this.#lastAt.size > ORDERS_MAX) this.#forget();
+    if (this.#lastAt.size > LANES_MAX) this.#dropIdleLanes();
     this.#inFlight.set(address, (this.#inFlight.get(address) ?? 0) + 1);
     this.#timeline.at(at, () => {
       const left = this.#inFlight.get(address)! - 1;
@@ -108,10 +108,10 @@ export class SimBus implements Bus, Membership {
     this.#turn?.cancel();
     this.#turn = null;
     this.#exchange.deliver(this.#now());
-    this.#sweepInTime();
+    this.#scheduleSweep();
   }
 
-  #sweepInTime(): void {
+  #scheduleSweep(): void {
     const left = this.#exchange.expiry - this.#now() + 1;
     if (!Number.isFinite(left)) return;
     const at = this.#timeline.now + Math.max(1, left);
@@ -120,12 +120,12 @@ export class SimBus implements Bus, Membership {
     const scheduled = this.#timeline.at(at, () => {
       this.#sweep = null;
       this.#exchange.sweep(this.#now());
-      this.#sweepInTime();
+      this.#scheduleSweep();
     });
     this.#sweep = { at, scheduled };
   }
 
-  #forget(): void {
+  #dropIdleLanes(): void {
     for (const [lane, at] of this.#lastAt) if (at <= this.#timeline.now) this.#lastAt.delete(lane);
   }
 }

@@ -10,7 +10,7 @@ import type { Scheduled, Timeline } from './timeline.ts';
 /** Host time at virtual time 0. It is a realistic date, so that no code can rely on small timestamps. */
 export const EPOCH: Millis = 1_800_000_000_000;
 
-const STEERED_PPM = 500; // the maximum slew rate of a time daemon; one second takes 33 minutes
+const SLEW_PPM = 500; // the maximum slew rate of a time daemon; one second takes 33 minutes
 
 export class Oscillator {
   readonly #timeline: Timeline;
@@ -20,7 +20,7 @@ export class Oscillator {
   #since: Millis = 0;
   #rate: number;
   /** The virtual time at which slewing ends, or 0 if the clock is not slewing. */
-  #steeredUntil: Millis = 0;
+  #slewUntil: Millis = 0;
   readonly #onStep = new Set<() => void>();
 
   /** `offset` is the clock's initial error in milliseconds, and `ppm` its drift. */
@@ -33,9 +33,9 @@ export class Oscillator {
 
   now(): Millis {
     const { now } = this.#timeline;
-    if (this.#steeredUntil !== 0 && now >= this.#steeredUntil) {
-      this.#rebase(this.#steeredUntil);
-      this.#steeredUntil = 0;
+    if (this.#slewUntil !== 0 && now >= this.#slewUntil) {
+      this.#rebase(this.#slewUntil);
+      this.#slewUntil = 0;
       this.#rate = this.#ppm;
     }
     return Math.floor(this.#at(now));
@@ -55,19 +55,19 @@ export class Oscillator {
     if (delta >= 0) {
       this.#host += delta;
     } else {
-      this.#rate = this.#ppm - STEERED_PPM;
-      const from = Math.max(this.#steeredUntil, this.#timeline.now);
-      this.#steeredUntil = from + Math.ceil((-delta * 1_000_000) / STEERED_PPM);
+      this.#rate = this.#ppm - SLEW_PPM;
+      const from = Math.max(this.#slewUntil, this.#timeline.now);
+      this.#slewUntil = from + Math.ceil((-delta * 1_000_000) / SLEW_PPM);
     }
-    for (const tell of this.#onStep) tell();
+    for (const listener of this.#onStep) listener();
   }
 
-  onStep(tell: () => void): void {
-    this.#onStep.add(tell);
+  onStep(listener: () => void): void {
+    this.#onStep.add(listener);
   }
 
-  offStep(tell: () => void): void {
-    this.#onStep.delete(tell);
+  offStep(listener: () => void): void {
+    this.#onStep.delete(listener);
   }
 
   #at(virtual: Millis): number {
@@ -97,20 +97,20 @@ export class SimClock implements Clock {
   readonly #oscillator: Oscillator;
   readonly #wakeDelayMax: () => Millis;
   readonly #startedAt: Millis;
-  readonly #stepped = (): void => {
-    if (this.#wanted !== null) this.wakeAt(this.#wanted);
+  readonly #onClockStep = (): void => {
+    if (this.#wakeTime !== null) this.wakeAt(this.#wakeTime);
   };
-  readonly #ring = (): void => {
-    const at = this.#wanted!;
+  readonly #fire = (): void => {
+    const at = this.#wakeTime!;
     // The clock was slowed in the meantime, so the timer is not due yet.
     if (this.#oscillator.now() < at) return this.wakeAt(at);
     this.#armed = null;
-    this.#wanted = null;
-    this.#oscillator.offStep(this.#stepped);
+    this.#wakeTime = null;
+    this.#oscillator.offStep(this.#onClockStep);
     this.#wake();
   };
   #wake: () => void = () => {};
-  #wanted: Millis | null = null;
+  #wakeTime: Millis | null = null;
   #armed: Scheduled | null = null;
 
   constructor(options: SimClockOptions) {
@@ -132,14 +132,14 @@ export class SimClock implements Clock {
   wakeAt(at: Millis | null): void {
     this.#armed?.cancel();
     this.#armed = null;
-    if ((at === null) !== (this.#wanted === null)) {
-      if (at === null) this.#oscillator.offStep(this.#stepped);
-      else this.#oscillator.onStep(this.#stepped);
+    if ((at === null) !== (this.#wakeTime === null)) {
+      if (at === null) this.#oscillator.offStep(this.#onClockStep);
+      else this.#oscillator.onStep(this.#onClockStep);
     }
-    this.#wanted = at;
+    this.#wakeTime = at;
     if (at === null) return;
     const late = this.#random.below(this.#wakeDelayMax() + 1);
-    this.#armed = this.#timeline.at(this.#oscillator.reaches(at) + late, this.#ring);
+    this.#armed = this.#timeline.at(this.#oscillator.reaches(at) + late, this.#fire);
   }
 
   onWake(wake: () => void): void {

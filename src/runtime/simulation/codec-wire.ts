@@ -19,7 +19,7 @@ import {
   SeedSigner,
   type Session,
   type Unseal,
-  verifyIn,
+  verifyInContext,
   WireTable,
 } from '../../core/protocol/index.ts';
 import type { Wire } from './network.ts';
@@ -46,7 +46,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
   const keys = new Map<string, SeedSigner>();
   let handshakes = 0;
 
-  const peerOf = (address: string): Peer => {
+  const getPeer = (address: string): Peer => {
     let peer = peers.get(address);
     if (peer !== undefined) return peer;
     const key = new SeedSigner(crypto.hash(utf8(`simulated ${address}`)), crypto);
@@ -57,25 +57,25 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     return peer;
   };
   /** Both ends are configured with each other's public key. */
-  const selfOf = (address: string, other: string): HandshakeSelf => {
-    const authorities = [address, other].map((name) => ({ name, publicKey: peerOf(name).key.publicKey }));
+  const handshakeIdentity = (address: string, other: string): HandshakeSelf => {
+    const authorities = [address, other].map((name) => ({ name, publicKey: getPeer(name).key.publicKey }));
     const ring = new KeyRing(authorities, crypto);
-    return { crypto, ring, name: address, key: peerOf(address).key, contracts: contractsHash };
+    return { crypto, ring, name: address, key: getPeer(address).key, contracts: contractsHash };
   };
   const seed = (): Uint8Array => crypto.hash(utf8(`simulated handshake ${(handshakes += 1)}`));
   const shakeHands = (from: string, to: string): Session => {
-    const { handshake, hello } = Handshake.initiate(selfOf(from, to), to, seed(), NOW);
-    const answering = Handshake.respond(selfOf(to, from), seed(), NOW);
+    const { handshake, hello } = Handshake.initiate(handshakeIdentity(from, to), to, seed(), NOW);
+    const answering = Handshake.respond(handshakeIdentity(to, from), seed(), NOW);
     const reply = answering.receive(hello, NOW);
     const finish = reply.ok ? handshake.receive(reply.send!, NOW) : reply;
     const ended = finish.ok ? answering.receive(finish.send!, NOW) : finish;
     assert(finish.ok && ended.ok, `${from} and ${to} shake hands: ${ended.ok ? '' : ended.refusal.detail}`);
-    for (const [who, whom, session] of [
+    for (const [address, peerAddress, session] of [
       [from, to, finish.session!],
       [to, from, ended.session!],
     ] as const) {
-      peerOf(who).speaks.set(whom, session);
-      peerOf(who).hears.set(hex(session.id), session);
+      getPeer(address).speaks.set(peerAddress, session);
+      getPeer(address).hears.set(hex(session.id), session);
     }
     return finish.session!;
   };
@@ -83,17 +83,17 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     (at: string): Unseal =>
     ({ authentication, key, sequence, from }, bytes, tag) => {
       if (authentication === 'session') {
-        const session = peerOf(at).hears.get(hex(key));
+        const session = getPeer(at).hears.get(hex(key));
         if (session?.peer.endsWith(`/${from}`) === true) return session.receive(sequence, bytes, tag, NOW);
         return { reason: 'unavailable', detail: `a frame from ${from} uses an unknown session` };
       }
       const signer = keys.get(hex(key));
-      if (signer !== undefined && verifyIn('frame', bytes, tag, signer.publicKey, crypto)) return null;
+      if (signer !== undefined && verifyInContext('frame', bytes, tag, signer.publicKey, crypto)) return null;
       return { reason: 'bad-signature', detail: 'a frame is not signed by the host that it names' };
     };
   return {
     seal(envelopes, from, to) {
-      const [peer, other] = [peerOf(from), peerOf(to)];
+      const [peer, other] = [getPeer(from), getPeer(to)];
       let header: FrameHeader;
       let tag: Seal;
       if (peer.host !== null && other.host !== null && peer !== other) {
@@ -133,8 +133,8 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       const frame = openFrame(bytes, table, unseal(at));
       if (!frame.ok) return null;
       if (frame.value.header.authentication === 'session') {
-        const again = openFrame(bytes, table, unseal(at));
-        assert(!again.ok && again.refusal.reason === 'duplicate', `${at} accepted a replayed frame`);
+        const replay = openFrame(bytes, table, unseal(at));
+        assert(!replay.ok && replay.refusal.reason === 'duplicate', `${at} accepted a replayed frame`);
       }
       const envelopes: Envelope[] = [];
       for (const message of frame.value.messages) {
@@ -145,7 +145,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       return envelopes;
     },
     forget(address) {
-      const peer = peerOf(address);
+      const peer = getPeer(address);
       for (const other of peers.values()) other.speaks.delete(address);
       peer.speaks.clear();
       for (const session of peer.hears.values()) session.wipe();

@@ -59,30 +59,30 @@ export const NO_FAULTS: Faults = {
   turnDelayMax: 0,
 };
 
-const SHARES = [0, 0, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3] as const;
+const RATES = [0, 0, 0.001, 0.003, 0.01, 0.03, 0.1, 0.3] as const;
 
 export function drawFaults(random: Random): Faults {
-  const share = (): number => SHARES[random.below(SHARES.length)]!;
-  const upTo = (...choices: readonly number[]): number => choices[random.below(choices.length)]!;
+  const drawRate = (): number => RATES[random.below(RATES.length)]!;
+  const pickOne = (...choices: readonly number[]): number => choices[random.below(choices.length)]!;
   return {
-    crash: share() / 3,
-    crashesMax: upTo(1, 3, 10, 30, 200),
-    commitFailed: share() / 3,
-    activityFailed: share(),
-    orphanStep: upTo(0, 0.5, 0.9),
+    crash: drawRate() / 3,
+    crashesMax: pickOne(1, 3, 10, 30, 200),
+    commitFailed: drawRate() / 3,
+    activityFailed: drawRate(),
+    orphanStep: pickOne(0, 0.5, 0.9),
     orphansOutliveRestart: random.chance(0.3),
-    duplicate: share(),
+    duplicate: drawRate(),
     // The single-host simulation has a reliable bus, and no way to restore a damaged disk.
     drop: 0,
     reorder: 0,
     damage: 0,
     torn: 0,
     flip: 0,
-    commitDelayMax: upTo(1, 5, 200, 3000),
-    messageDelayMax: upTo(1, 50, 2000),
-    resultDelayMax: upTo(1, 20, 3000),
-    restartDelayMax: upTo(1, 1000, 30_000),
-    wakeDelayMax: upTo(0, 5, 500, 60_000),
-    turnDelayMax: upTo(0, 1, 50, 500),
+    commitDelayMax: pickOne(1, 5, 200, 3000),
+    messageDelayMax: pickOne(1, 50, 2000),
+    resultDelayMax: pickOne(1, 20, 3000),
+    restartDelayMax: pickOne(1, 1000, 30_000),
+    wakeDelayMax: pickOne(0, 5, 500, 60_000),
+    turnDelayMax: pickOne(0, 1, 50, 500),
   };
 }

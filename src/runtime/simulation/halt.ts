@@ -24,7 +24,7 @@ interface Durable {
 export class SimHaltRegister {
   readonly #options: SimHaltOptions;
   readonly #durable: Durable[] = [];
-  readonly #heard: ((record: HaltRecord) => void)[] = [];
+  readonly #subscribers: ((record: HaltRecord) => void)[] = [];
 
   constructor(options: SimHaltOptions) {
     this.#options = options;
@@ -38,14 +38,14 @@ export class SimHaltRegister {
   /** Creates the halt port of one host. `monotonic` is that host's clock. */
   port(monotonic: () => MonotonicMillis): SimHalt {
     const halt = new SimHalt(this, this.#options, monotonic);
-    this.#heard.push((record) => this.#later(() => halt.hear(record)));
+    this.#subscribers.push((record) => this.#later(() => halt.deliver(record)));
     return halt;
   }
 
   append(record: HaltRecord, done: (error: Error | null) => void): void {
     this.#later(() => {
       this.#durable.push({ record, at: this.#options.timeline.now });
-      for (const hear of this.#heard) hear(record);
+      for (const deliver of this.#subscribers) deliver(record);
       done(null);
     });
   }
@@ -54,9 +54,9 @@ export class SimHaltRegister {
     return this.#durable.reduce((epoch, { record, at }) => (at <= time ? Math.max(epoch, record.epoch) : epoch), 0);
   }
 
-  #later(act: () => void): void {
+  #later(action: () => void): void {
     const { timeline, random, delayMax } = this.#options;
-    timeline.after(1 + random.below((delayMax?.() ?? 0) + 1), act);
+    timeline.after(1 + random.below((delayMax?.() ?? 0) + 1), action);
   }
 }
 
@@ -65,7 +65,7 @@ export class SimHalt implements Halt {
   readonly #timeline: SimHaltOptions['timeline'];
   readonly #monotonic: () => MonotonicMillis;
   readonly #listeners: ((record: HaltRecord) => void)[] = [];
-  #cutAt: Millis | null = null;
+  #partitionedAt: Millis | null = null;
 
   constructor(register: SimHaltRegister, { timeline }: SimHaltOptions, monotonic: () => MonotonicMillis) {
     this.#register = register;
@@ -74,21 +74,21 @@ export class SimHalt implements Halt {
   }
 
   /** Partitions the host, so that it receives no records and no lease renewals until `heal`. */
-  cut(): void {
-    this.#cutAt ??= this.#timeline.now;
+  partition(): void {
+    this.#partitionedAt ??= this.#timeline.now;
   }
 
   heal(): void {
-    this.#cutAt = null;
+    this.#partitionedAt = null;
   }
 
-  hear(record: HaltRecord): void {
-    if (this.#cutAt === null) for (const listen of this.#listeners) listen(record);
+  deliver(record: HaltRecord): void {
+    if (this.#partitionedAt === null) for (const listener of this.#listeners) listener(record);
   }
 
   read(done: (error: Error | null, records: readonly HaltRecord[]) => void): void {
     this.#timeline.after(1, () => {
-      if (this.#cutAt === null) done(null, this.#register.records);
+      if (this.#partitionedAt === null) done(null, this.#register.records);
       else done(new Error('the holder of the halt record cannot be reached'), []);
     });
   }
@@ -103,7 +103,7 @@ export class SimHalt implements Halt {
 
   lease(): PermissionLease | null {
     const { now } = this.#timeline;
-    const renewed = Math.floor((this.#cutAt ?? now) / RENEWAL_MS) * RENEWAL_MS;
+    const renewed = Math.floor((this.#partitionedAt ?? now) / RENEWAL_MS) * RENEWAL_MS;
     return { until: this.#monotonic() + renewed + LEASE_MS - now, epoch: this.#register.epochAt(renewed) };
   }
 }

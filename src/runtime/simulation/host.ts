@@ -20,7 +20,7 @@ import {
   type Halt,
   type Permit,
   type RecordWrite,
-  type Room,
+  type Actor,
   type Store,
   StoreError,
   type Survives,
@@ -30,7 +30,7 @@ import { type Acknowledge, Host, type HostOptions } from '../../core/host/index.
 import { SimActivities, type SimActivity } from './activities.ts';
 import { SimBus } from './bus.ts';
 import { Oscillator, SimClock } from './clock.ts';
-import { digestOf, type Simulation } from './simulation.ts';
+import { hashText, type Simulation } from './simulation.ts';
 import { type CrashKind, type SimDisk, SimStore } from './store.ts';
 
 export interface SimHostOptions {
@@ -38,7 +38,7 @@ export interface SimHostOptions {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  readonly rooms: readonly (() => Room)[];
+  readonly rooms: readonly (() => Actor)[];
   readonly table: ReadonlyMap<string, SimActivity>;
   readonly permit?: Permit;
   readonly gate?: Gate;
@@ -84,7 +84,7 @@ interface Life {
 }
 
 const KEYS_MAX = 24_576;
-const OFFER_AGAIN: Millis = 5000; // a caller resends an unacknowledged message after this delay
+const RESEND_MS: Millis = 5000; // a caller resends an unacknowledged message after this delay
 
 export class SimHost {
   readonly store: SimStore;
@@ -101,9 +101,9 @@ export class SimHost {
   #life: Life | null = null;
   #lives = 0;
   /** The error from the last read of the halt record, if any. */
-  #haltUnread: Error | null = null;
+  #haltReadError: Error | null = null;
   /** Caches the digest of the last payload sent, because one heartbeat goes to many hosts. */
-  #said: { readonly data: unknown; readonly at: Millis; readonly digest: number } = { data: null, at: -1, digest: 0 };
+  #lastSent: { readonly data: unknown; readonly at: Millis; readonly digest: number } = { data: null, at: -1, digest: 0 };
 
   constructor(options: SimHostOptions) {
     const { simulation, realm, host, table } = options;
@@ -135,7 +135,7 @@ export class SimHost {
       resultDelayMax: () => simulation.faults.resultDelayMax,
       activityFailed: () => simulation.faults.activityFailed,
       orphanStep: () => simulation.faults.orphanStep,
-      reaches: (request, step) => this.#reaches(this.#life, `${request.name} ${request.key} ${step}`),
+      reaches: (request, step) => this.#survivesStep(this.#life, `${request.name} ${request.key} ${step}`),
     });
     this.bus =
       options.bus ??
@@ -164,7 +164,7 @@ export class SimHost {
     const number = this.#lives;
     const current = (): Life | null => (this.#life?.number === number ? this.#life : null);
     const options = this.#options;
-    const taken = (turn: () => void): void => this.#enter(current(), 'turn', turn);
+    const runTurn = (turn: () => void): void => this.#enter(current(), 'turn', turn);
     const host = new Host({
       realm: options.realm,
       host: options.host,
@@ -177,7 +177,7 @@ export class SimHost {
       seed: this.#simulation.seed,
       schedule: (turn) => {
         const late = this.#random.below(this.#simulation.faults.turnDelayMax + 1);
-        this.#simulation.timeline.post(this.#simulation.now + late, taken, turn);
+        this.#simulation.timeline.post(this.#simulation.now + late, runTurn, turn);
       },
       onCommitted: (writes, loaded) => {
         if (current() !== null) options.onCommitted?.(writes, loaded);
@@ -190,7 +190,7 @@ export class SimHost {
       host.open((error) => {
         const life = current();
         if (life === null) return;
-        if (error !== null) return this.#refusedToOpen(error);
+        if (error !== null) return this.#onOpenFailed(error);
         life.open = true;
         for (const envelope of this.#unacknowledged.values()) this.bus.send(envelope);
       });
@@ -198,8 +198,8 @@ export class SimHost {
   }
 
   /** Handles a failed open. A corrupt disk is restored, as an operator would do. Any unexpected error is a violation. */
-  #refusedToOpen(error: Error): void {
-    if (error === this.#haltUnread) return this.crash(); // restart until the halt record is reachable
+  #onOpenFailed(error: Error): void {
+    if (error === this.#haltReadError) return this.crash(); // restart until the halt record is reachable
     if (!(error instanceof StoreError && error.code === 'corrupt'))
       return this.#simulation.violation('host-failed', `open: ${error.message}`);
     this.crash();
@@ -223,22 +223,22 @@ export class SimHost {
   /** Sends a message as a caller would: repeatedly, with one idempotency key, until the host reports it as durable. */
   send(envelope: Envelope): void {
     this.#unacknowledged.set(envelope.id, envelope);
-    this.#offer(envelope);
+    this.#sendUntilAcknowledged(envelope);
   }
 
-  #offer(envelope: Envelope): void {
+  #sendUntilAcknowledged(envelope: Envelope): void {
     if (!this.#unacknowledged.has(envelope.id)) return;
     if (this.#life?.open === true) this.bus.send(envelope);
-    this.#simulation.timeline.after(OFFER_AGAIN, () => this.#offer(envelope));
+    this.#simulation.timeline.after(RESEND_MS, () => this.#sendUntilAcknowledged(envelope));
   }
 
   #receive(life: Life | null, envelope: Envelope): boolean {
     if (life === null) return false;
-    if (!this.#reaches(life, 'message', envelope.type)) return true;
+    if (!this.#survivesStep(life, 'message', envelope.type)) return true;
     try {
       this.#deliver(life.host, envelope);
     } catch (error) {
-      this.#threw(error);
+      this.#onException(error);
     }
     return true;
   }
@@ -250,26 +250,26 @@ export class SimHost {
     if (delivered.ok) return;
     const { refusal } = delivered;
     if (refusal.reason === 'unavailable' || refusal.reason === 'overloaded') return; // resent later
-    if (refusal.reason === 'duplicate') return this.#heard(envelope);
+    if (refusal.reason === 'duplicate') return this.#onAcknowledged(envelope);
     if (this.#unacknowledged.delete(envelope.id) || this.#networked) this.#options.onRefused?.(envelope, refusal);
   }
 
   #acknowledged(envelope: Envelope): Acknowledge {
     return (refusal) => {
-      if (refusal === null) this.#heard(envelope);
+      if (refusal === null) this.#onAcknowledged(envelope);
       else if (this.#networked && !isRetryable(refusal.reason)) this.#options.onRefused?.(envelope, refusal);
     };
   }
 
-  #heard(envelope: Envelope): void {
+  #onAcknowledged(envelope: Envelope): void {
     const waited = this.#unacknowledged.size > 0 && this.#unacknowledged.delete(envelope.id);
     if (waited || this.#networked) this.#options.onAcknowledged?.(envelope);
   }
 
-  #digestOf(data: unknown): number {
+  #payloadDigest(data: unknown): number {
     const at = this.#simulation.now;
-    if (data !== this.#said.data || at !== this.#said.at) this.#said = { data, at, digest: digestOf(JSON.stringify(data)) };
-    return this.#said.digest;
+    if (data !== this.#lastSent.data || at !== this.#lastSent.at) this.#lastSent = { data, at, digest: hashText(JSON.stringify(data)) };
+    return this.#lastSent.digest;
   }
 
   get #networked(): boolean {
@@ -277,7 +277,7 @@ export class SimHost {
   }
 
   /** Passes a crash point. Returns true if `life` is the current one and survives it. */
-  #reaches(life: Life | null, step: string, subject = '', sequence = -1, digest = 0): boolean {
+  #survivesStep(life: Life | null, step: string, subject = '', sequence = -1, digest = 0): boolean {
     if (life === null || life !== this.#life) return false;
     if (!this.#simulation.dies(step, subject, sequence, this.#number, digest)) return true;
     this.crash();
@@ -286,24 +286,24 @@ export class SimHost {
 
   /** Delivers an external event to the host. An exception is recorded as a violation, and crashes the host. */
   #enter(life: Life | null, step: string, run: () => void): void {
-    if (this.#reaches(life, step)) this.#guard(run);
+    if (this.#survivesStep(life, step)) this.#guard(run);
   }
 
   #guard(run: () => void): void {
     try {
       run();
     } catch (error) {
-      this.#threw(error);
+      this.#onException(error);
     }
   }
 
-  #haltOf(halt: Halt, enter: (step: string, run: () => void) => void): Halt {
+  #wrapHalt(halt: Halt, enter: (step: string, run: () => void) => void): Halt {
     const startedAt = this.#simulation.now;
     return {
       read: (done) =>
         halt.read((error, records) =>
           enter('halts', () => {
-            this.#haltUnread = error;
+            this.#haltReadError = error;
             done(error, records);
           }),
         ),
@@ -316,7 +316,7 @@ export class SimHost {
     };
   }
 
-  #threw(error: unknown): void {
+  #onException(error: unknown): void {
     this.#simulation.violation('exception', error instanceof Error ? `${error.message}\n${error.stack}` : String(error));
     this.crash();
   }
@@ -325,7 +325,7 @@ export class SimHost {
   #ports(current: () => Life | null): SimPorts {
     const { timeline, random } = this.#simulation;
     const reaches = (step: string, subject?: string, sequence?: number, digest?: number): boolean =>
-      this.#reaches(current(), step, subject, sequence, digest);
+      this.#survivesStep(current(), step, subject, sequence, digest);
     const enter = (step: string, run: () => void): void => this.#enter(current(), step, run);
     const { store, activities, bus } = this;
     const clock = new SimClock({
@@ -336,7 +336,7 @@ export class SimHost {
     });
     const { halt, unhashed } = this.#options;
     const ports: SimPorts = {
-      ...(halt === undefined ? {} : { halt: this.#haltOf(halt, enter) }),
+      ...(halt === undefined ? {} : { halt: this.#wrapHalt(halt, enter) }),
       store: {
         survives: store.survives,
         open: (done, cold) => store.open((error, opened) => enter('opened', () => done(error, opened)), cold),
@@ -344,7 +344,7 @@ export class SimHost {
           if (current() !== null) store.readRecords(queries, (error, answers) => enter('read', () => done(error, answers)));
         },
         commit: (commit, done) => {
-          if (!reaches('handled', '', commit.sequence, unhashed === true ? 0 : written(commit))) return;
+          if (!reaches('handled', '', commit.sequence, unhashed === true ? 0 : commitDigest(commit))) return;
           store.commit(commit, (error, sequence) => {
             if (reaches(error === null ? 'durable' : 'failed', '', sequence)) this.#guard(() => done(error, sequence));
           });
@@ -362,7 +362,7 @@ export class SimHost {
       },
       bus: {
         send: (envelope) => {
-          if (reaches('send', envelope.type, -1, this.#digestOf(envelope.data))) bus.send(envelope);
+          if (reaches('send', envelope.type, -1, this.#payloadDigest(envelope.data))) bus.send(envelope);
         },
         pressured: (audience) => bus.pressured(audience),
         attach: (address, receive) => bus.attach(address, receive),
@@ -375,8 +375,8 @@ export class SimHost {
           if (!reaches(`start ${label}`)) return;
           activities.start(request, (outcome) => enter(`outcome ${label} ${outcome.status}`, () => done(outcome)));
         },
-        cancel: (room, key, fence) => {
-          if (reaches(`cancel ${key} ${fence}`)) activities.cancel(room, key, fence);
+        cancel: (actor, key, fence) => {
+          if (reaches(`cancel ${key} ${fence}`)) activities.cancel(actor, key, fence);
         },
       },
     };
@@ -385,9 +385,9 @@ export class SimHost {
 }
 
 /** Returns a digest of everything that a commit writes. */
-function written({ writes, entries }: Commit): number {
+function commitDigest({ writes, entries }: Commit): number {
   let digest = writes.length;
-  for (const { key, value } of writes) digest = digestOf(value ?? '', digestOf(key, digest));
-  for (const { body } of entries) digest = digestOf(body, digest);
+  for (const { key, value } of writes) digest = hashText(value ?? '', hashText(key, digest));
+  for (const { body } of entries) digest = hashText(body, digest);
   return digest;
 }

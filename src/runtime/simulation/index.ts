@@ -3,7 +3,7 @@
  * the same run.
  */
 export {
-  type ActivityScene,
+  type SimActivityContext,
   type ActivityStep,
   SimActivities,
   type SimActivitiesOptions,
@@ -25,9 +25,9 @@ export {
 } from './simulation.ts';
 export { type CrashKind, SimDisk, SimStore, type SimStoreOptions } from './store.ts';
 export { type Scheduled, Timeline } from './timeline.ts';
-export { FROZEN, type Lost, type NetworkFaults, type Sealed, SimNetwork, type SimNetworkOptions, type Wire } from './network.ts';
+export { FROZEN, type LossReason, type NetworkFaults, type EncodedFrame, SimNetwork, type SimNetworkOptions, type Wire } from './network.ts';
 export { SimHalt, type SimHaltOptions, SimHaltRegister } from './halt.ts';
-export * as spine from './spine/index.ts';
+export * as referenceFleet from './spine/index.ts';
 export { AGENTS_MAX, drawFleet, FAULT_CLASSES, type FaultClass, type FleetRequest, HOSTS_MAX } from './spine/options.ts';
 export { CHECKERS } from './spine/watch.ts';
 export { codecWire } from './codec-wire.ts';

@@ -10,7 +10,7 @@
  */
 import { assert, type Millis, type Priority, type Random } from '../../core/kernel/index.ts';
 import type { Bus, Receive } from '../../core/ports/index.ts';
-import { addressOf, type Envelope, FRAME_MESSAGES_FLUSH } from '../../core/protocol/index.ts';
+import { deliveryAddress, type Envelope, FRAME_MESSAGES_FLUSH } from '../../core/protocol/index.ts';
 import type { Timeline } from './timeline.ts';
 
 /** The faults that may hit a frame. Probabilities are between 0 and 1. */
@@ -26,16 +26,16 @@ export interface NetworkFaults {
 
 /** The encoding of frames in transit. `open` returns null for a frame that was corrupted or fails authentication. */
 export interface Wire {
-  seal(envelopes: readonly Envelope[], from: string, to: string): Sealed;
-  open(sealed: Sealed, at: string): readonly Envelope[] | null;
+  seal(envelopes: readonly Envelope[], from: string, to: string): EncodedFrame;
+  open(sealed: EncodedFrame, at: string): readonly Envelope[] | null;
   /** Discards the in-memory state, such as sessions, of a process that crashed. */
   forget(address: string): void;
   /** Flips one bit of a frame. */
-  damage(sealed: Sealed, random: Random): Sealed;
+  damage(sealed: EncodedFrame, random: Random): EncodedFrame;
 }
 
 /** An encoded frame, opaque outside its `Wire`. */
-export interface Sealed {
+export interface EncodedFrame {
   readonly tag: number;
   readonly content: readonly Envelope[] | Uint8Array;
 }
@@ -46,10 +46,10 @@ export interface SimNetworkOptions {
   readonly faults: () => NetworkFaults;
   readonly wire?: Wire;
   /** Called for everything that was sent but did not arrive. */
-  readonly onLost?: (why: Lost, from: number, to: number) => void;
+  readonly onLost?: (why: LossReason, from: number, to: number) => void;
 }
 
-export type Lost = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 'overflow';
+export type LossReason = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 'overflow';
 
 const ENDPOINTS_MAX = 128; // hosts plus callers; the link tables have its square as their size
 const WAITING_MAX = 4096; // messages queued for a receiver that is full
@@ -79,14 +79,14 @@ interface Frame {
   readonly envelopes: Envelope[];
 }
 
-interface Carried {
+interface InFlightFrame {
   readonly to: Endpoint;
   /** The receiver's `life` when the frame was sent. */
   readonly life: number;
   readonly messages: number;
   readonly from: number;
   readonly priority: Priority;
-  readonly sealed: Sealed;
+  readonly sealed: EncodedFrame;
 }
 
 export class SimNetwork {
@@ -96,7 +96,7 @@ export class SimNetwork {
   readonly #damage: Random;
   readonly #faults: () => NetworkFaults;
   readonly #wire: Wire;
-  readonly #onLost: (why: Lost, from: number, to: number) => void;
+  readonly #onLost: (why: LossReason, from: number, to: number) => void;
   readonly #endpoints: Endpoint[] = [];
   readonly #byAddress = new Map<string, Endpoint>();
   /** Per link: the number of active cuts, and the time until which it is clogged. */
@@ -105,8 +105,8 @@ export class SimNetwork {
   /** The arrival time of the latest frame per link and priority. The next one arrives no earlier. */
   readonly #lastAt: Float64Array[] = [];
   #healings = 0;
-  readonly #arrive = (carried: Carried): void => this.#arrived(carried);
-  readonly #leave = (frame: Frame): void => this.#left(frame);
+  readonly #arrive = (carried: InFlightFrame): void => this.#arrived(carried);
+  readonly #leave = (frame: Frame): void => this.#sendFrame(frame);
 
   constructor(options: SimNetworkOptions) {
     this.#timeline = options.timeline;
@@ -146,7 +146,7 @@ export class SimNetwork {
   /** Carries an out-of-band signal, such as an acknowledgement. It can be dropped or delayed like a message, in its own order. */
   carry<T>(from: string, to: string, run: (argument: T) => void, argument: T): void {
     const [sender, receiver] = [this.#endpoint(from), this.#endpoint(to)];
-    const at = this.#passes(sender.index, receiver.index, 0, 0, this.#faults());
+    const at = this.#arrivalTime(sender.index, receiver.index, 0, 0, this.#faults());
     if (at >= 0) this.#timeline.post(at, run, argument);
   }
 
@@ -180,14 +180,14 @@ export class SimNetwork {
   }
 
   #send(from: Endpoint, envelope: Envelope): void {
-    const to = this.#byAddress.get(addressOf(envelope));
+    const to = this.#byAddress.get(deliveryAddress(envelope));
     if (to === undefined) return this.#onLost('unknown', from.index, -1);
     const { priority } = envelope;
     const line = to.index * PRIORITIES + priority;
     const filling = from.filling[line];
     if (filling !== null && filling !== undefined) {
       filling.envelopes.push(envelope);
-      if (filling.envelopes.length >= FRAME_MESSAGES_FLUSH) this.#left(filling);
+      if (filling.envelopes.length >= FRAME_MESSAGES_FLUSH) this.#sendFrame(filling);
       return;
     }
     const frame: Frame = { from, to, priority, line, envelopes: [envelope] };
@@ -195,18 +195,18 @@ export class SimNetwork {
     this.#timeline.post(this.#timeline.now, this.#leave, frame);
   }
 
-  #left(frame: Frame): void {
+  #sendFrame(frame: Frame): void {
     const { from, line } = frame;
     if (from.filling[line] !== frame) return; // it was sent early because it was full, or its sender crashed
     from.filling[line] = null;
-    this.#carryFrame(frame);
+    this.#transmit(frame);
     const { duplicate } = this.#faults();
-    if (duplicate > 0 && this.#random.chance(duplicate)) this.#carryFrame(frame);
+    if (duplicate > 0 && this.#random.chance(duplicate)) this.#transmit(frame);
   }
 
-  #carryFrame({ from, to, priority, envelopes }: Frame): void {
+  #transmit({ from, to, priority, envelopes }: Frame): void {
     const faults = this.#faults();
-    const at = this.#passes(from.index, to.index, priority, 1, faults);
+    const at = this.#arrivalTime(from.index, to.index, priority, 1, faults);
     if (at < 0) return;
     let sealed = this.#wire.seal(envelopes, from.address, to.address);
     const { damage } = faults;
@@ -217,7 +217,7 @@ export class SimNetwork {
   }
 
   /** Applies the link's faults. Returns the arrival time, or -1 if the frame is lost. */
-  #passes(from: number, to: number, priority: Priority, lane: 0 | 1, faults: NetworkFaults): Millis {
+  #arrivalTime(from: number, to: number, priority: Priority, lane: 0 | 1, faults: NetworkFaults): Millis {
     const link = from * ENDPOINTS_MAX + to;
     if (this.#cuts[link]! > 0) {
       this.#onLost('cut', from, to);
@@ -236,7 +236,7 @@ export class SimNetwork {
     return at;
   }
 
-  #arrived({ to, life, messages, from, priority, sealed }: Carried): void {
+  #arrived({ to, life, messages, from, priority, sealed }: InFlightFrame): void {
     to.inFlight -= messages;
     if (to.receive === null || to.life !== life) return this.#onLost('closed', from, to.index);
     const envelopes = this.#wire.open(sealed, to.address);

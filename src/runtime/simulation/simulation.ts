@@ -129,7 +129,7 @@ export class Simulation {
   }
 
   get hash(): string {
-    return hexOf(this.#high) + hexOf(this.#low);
+    return toHex32(this.#high) + toHex32(this.#low);
   }
 
   calm(): void {
@@ -148,19 +148,19 @@ export class Simulation {
   record(event: string, subject = '', first = -1, second = -1, host = -1, digest = 0): void {
     this.#events += 1;
     const time = this.timeline.now | 0;
-    const what = this.#eventDigests.of(event);
-    const whom = subject === '' ? 0 : this.#subjectDigests.of(subject);
+    const eventDigest = this.#eventDigests.get(event);
+    const subjectDigest = subject === '' ? 0 : this.#subjectDigests.get(subject);
     const where = (host << 16) ^ second;
-    this.#low = low(low(low(low(low(this.#low, time), what), whom), first | 0), where);
-    this.#high = high(high(high(high(high(this.#high, time), what), whom), first | 0), where);
+    this.#low = mixLow(mixLow(mixLow(mixLow(mixLow(this.#low, time), eventDigest), subjectDigest), first | 0), where);
+    this.#high = mixHigh(mixHigh(mixHigh(mixHigh(mixHigh(this.#high, time), eventDigest), subjectDigest), first | 0), where);
     if (digest !== 0) {
-      this.#low = low(this.#low, digest);
-      this.#high = high(this.#high, digest);
+      this.#low = mixLow(this.#low, digest);
+      this.#high = mixHigh(this.#high, digest);
     }
     if (!this.#keepTrace) return;
     // Keep single-host traces readable: the host number and digest are needed only to compare multi-host traces.
-    const of = this.#hosts < 2 || host < 0 ? '' : ` on host ${host}${digest === 0 ? '' : ` #${hexOf(digest)}`}`;
-    this.trace.push(`${this.timeline.now} ${textOf(event, subject, first, second)}${of}`);
+    const hostSuffix = this.#hosts < 2 || host < 0 ? '' : ` on host ${host}${digest === 0 ? '' : ` #${toHex32(digest)}`}`;
+    this.trace.push(`${this.timeline.now} ${formatEvent(event, subject, first, second)}${hostSuffix}`);
   }
 
   /** Records that a live process reached a step, and returns whether it crashes there. */
@@ -168,7 +168,7 @@ export class Simulation {
     this.#steps += 1;
     this.record(step, subject, first, -1, host, digest);
     if (this.#crashWhen !== null) {
-      if (!this.#crashWhen(textOf(step, subject, first, -1))) return false;
+      if (!this.#crashWhen(formatEvent(step, subject, first, -1))) return false;
     } else if (this.#crashAtStep !== null) {
       if (this.#steps !== this.#crashAtStep) return false;
     } else if (this.#crashCount >= this.faults.crashesMax || !this.#crashes.chance(this.faults.crash)) {
@@ -188,13 +188,13 @@ export class Simulation {
 class Digests {
   readonly #known = new Map<string, number>();
   #text = '';
-  #digest = digestOf('');
+  #digest = hashText('');
 
-  of(text: string): number {
+  get(text: string): number {
     if (text === this.#text) return this.#digest;
     let digest = this.#known.get(text);
     if (digest === undefined) {
-      digest = digestOf(text);
+      digest = hashText(text);
       if (this.#known.size < DIGESTS_MAX) this.#known.set(text, digest);
     }
     this.#text = text;
@@ -202,14 +202,14 @@ class Digests {
   }
 }
 
-function hexOf(word: number): string {
+function toHex32(word: number): string {
   return (word >>> 0).toString(16).padStart(8, '0');
 }
 
 /**
  * Returns a 32-bit hash of a text. It takes two characters per step, since all host writes pass through it. `before` chains it.
  */
-export function digestOf(text: string, before = 0x811c9dc5): number {
+export function hashText(text: string, before = 0x811c9dc5): number {
   const { length } = text;
   let digest = before ^ length;
   for (let i = 0; i < length; i += 2) {
@@ -221,13 +221,13 @@ export function digestOf(text: string, before = 0x811c9dc5): number {
 }
 
 /** One of two MurmurHash3-style lanes: strong enough to tell runs apart, and cheap enough for every event. */
-function low(lane: number, word: number): number {
+function mixLow(lane: number, word: number): number {
   const mixed = Math.imul(word, 0xcc9e2d51);
   const next = lane ^ Math.imul((mixed << 15) | (mixed >>> 17), 0x1b873593);
   return (Math.imul((next << 13) | (next >>> 19), 5) + 0xe6546b64) | 0;
 }
 
-function high(lane: number, word: number): number {
+function mixHigh(lane: number, word: number): number {
   const mixed = Math.imul(word, 0x85ebca6b);
   const next = lane ^ Math.imul((mixed << 16) | (mixed >>> 16), 0xc2b2ae35);
   return (Math.imul((next << 17) | (next >>> 15), 9) + 0x561ccd1b) | 0;
@@ -240,8 +240,8 @@ export function simulate(options: SimulationOptions, prepare: (simulation: Simul
     const scenario = prepare(simulation);
     const eventsMax = options.eventsMax ?? EVENTS_MAX;
     const stormEnd = options.storm ?? 20 * 60_000;
-    const run = (until: Millis, enough: () => boolean): void => {
-      while (!enough()) {
+    const run = (until: Millis, isDone: () => boolean): void => {
+      while (!isDone()) {
         if (simulation.events > eventsMax) {
           simulation.violation('runaway', `the run did not finish within ${eventsMax} events`);
           return;
@@ -278,7 +278,7 @@ export function simulate(options: SimulationOptions, prepare: (simulation: Simul
   });
 }
 
-function textOf(event: string, subject: string, first: number, second: number): string {
+function formatEvent(event: string, subject: string, first: number, second: number): string {
   let text = event;
   if (subject !== '') text += ` ${subject}`;
   if (first >= 0) text += ` ${first}`;

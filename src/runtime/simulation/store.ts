@@ -6,7 +6,7 @@
  * data, and the store then refuses to open until it is restored. The ledger is the same Merkle log as in a real store, with
  * hashes computed lazily.
  */
-import { assert, concat, type Millis, PassingMap, type Random, sha256, utf8 } from '../../core/kernel/index.ts';
+import { assert, concat, type Millis, HighChurnMap, type Random, sha256, utf8 } from '../../core/kernel/index.ts';
 import { compareKeys, isInRange } from '../../core/ports/cold-records.ts';
 import {
   type Commit,
@@ -23,7 +23,7 @@ import {
   type Survives,
   type TableName,
 } from '../../core/ports/index.ts';
-import { encodeLedgerHeader, erasedBy, ledgerLeafOfHash } from '../../core/protocol/index.ts';
+import { encodeLedgerHeader, erasedIndexes, ledgerLeafFromHash } from '../../core/protocol/index.ts';
 import { MerkleRange } from '../../core/structures/index.ts';
 import type { Timeline } from './timeline.ts';
 
@@ -34,30 +34,30 @@ const SEVERITY: Readonly<Record<Survives, number>> = { nothing: 0, 'process-kill
 
 /** A map of values by actor, table and key. */
 export class Records<T> {
-  readonly #rooms = new Map<string, Map<string, PassingMap<string, T>>>();
+  readonly #actors = new Map<string, Map<string, HighChurnMap<string, T>>>();
   /** The table used last, cached because writes to one table come together. */
-  #last: { readonly room: string; readonly name: string; readonly table: PassingMap<string, T> } | null = null;
+  #last: { readonly room: string; readonly name: string; readonly table: HighChurnMap<string, T> } | null = null;
 
-  table(room: string, name: string): PassingMap<string, T> {
+  table(room: string, name: string): HighChurnMap<string, T> {
     const last = this.#last;
     if (last !== null && last.name === name && last.room === room) return last.table;
-    let tables = this.#rooms.get(room);
-    if (tables === undefined) this.#rooms.set(room, (tables = new Map()));
+    let tables = this.#actors.get(room);
+    if (tables === undefined) this.#actors.set(room, (tables = new Map()));
     let table = tables.get(name);
-    if (table === undefined) tables.set(name, (table = new PassingMap()));
+    if (table === undefined) tables.set(name, (table = new HighChurnMap()));
     this.#last = { room, name, table };
     return table;
   }
 
   all(): T[] {
-    return [...this.#rooms.values()].flatMap((tables) => [...tables.values()].flatMap((table) => [...table.values()]));
+    return [...this.#actors.values()].flatMap((tables) => [...tables.values()].flatMap((table) => [...table.values()]));
   }
 }
 
 /** The simulated disk, which outlives the processes that open it. Only one store at a time may have it open. */
 export class SimDisk {
   records: Records<StoredWrite> = new Records();
-  sealed: Sealed[] = [];
+  sealed: CommittedEntry[] = [];
   /** Indexes of ledger entries whose body was erased. */
   erased: Set<number> = new Set();
   incarnation = 0;
@@ -83,7 +83,7 @@ export class SimDisk {
       else table.set(write.key, write as StoredWrite);
     }
     for (const entry of commit.entries) {
-      if (entry.kind === 'erasure') for (const index of erasedBy(utf8(entry.body), this.sealed.length)) this.erased.add(index);
+      if (entry.kind === 'erasure') for (const index of erasedIndexes(utf8(entry.body), this.sealed.length)) this.erased.add(index);
       this.sealed.push({ ...entry, commit: commit.sequence, incarnation });
     }
   }
@@ -91,7 +91,7 @@ export class SimDisk {
   /** Simulates a power failure while this commit is being written. */
   tear(commit: Commit, incarnation: number, random: Random): void {
     const writes = commit.writes.slice(0, random.below(commit.writes.length + 1));
-    this.torn = { commit: { ...commit, writes }, incarnation, sum: sumOf(commit.writes) };
+    this.torn = { commit: { ...commit, writes }, incarnation, sum: checksum(commit.writes) };
   }
 
   /** Flips one bit of one record. */
@@ -107,8 +107,8 @@ export class SimDisk {
     this.flipped = { sound, spoilt };
   }
 
-  record(room: string, table: string, key: string): StoredWrite | undefined {
-    return this.records.table(room, table).get(key);
+  record(actor: string, table: string, key: string): StoredWrite | undefined {
+    return this.records.table(actor, table).get(key);
   }
 
   select(query: StoreQuery): readonly StoredWrite[] {
@@ -122,14 +122,14 @@ export class SimDisk {
   check(): boolean {
     if (this.torn !== null) {
       const { commit, incarnation, sum } = this.torn;
-      if (sumOf(commit.writes) === sum) this.apply(commit, incarnation);
+      if (checksum(commit.writes) === sum) this.apply(commit, incarnation);
       else this.found.torn += 1;
       this.torn = null;
     }
     if (this.flipped === null) return true;
     const { sound, spoilt } = this.flipped;
     // The damaged record has been overwritten since.
-    if (this.record(sound.room, sound.table, sound.key) !== spoilt || sumOf([spoilt]) === sumOf([sound])) this.flipped = null;
+    if (this.record(sound.room, sound.table, sound.key) !== spoilt || checksum([spoilt]) === checksum([sound])) this.flipped = null;
     if (this.flipped === null) return true;
     this.found.flipped += 1;
     return false;
@@ -180,7 +180,7 @@ interface Pending {
   readonly done: (error: StoreError | null, sequence: number) => void;
 }
 
-interface Sealed extends LedgerDraft {
+interface CommittedEntry extends LedgerDraft {
   readonly commit: number;
   readonly incarnation: number;
 }
@@ -241,12 +241,12 @@ export class SimStore implements Store, Ledger {
   }
 
   /** Returns the durable value of a record, or null. */
-  record(room: string, table: string, key: string): string | null {
-    return this.#disk.record(room, table, key)?.value ?? null;
+  record(actor: string, table: string, key: string): string | null {
+    return this.#disk.record(actor, table, key)?.value ?? null;
   }
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold: readonly TableName[] = []): void {
-    this.#lose(); // a host that reopens its store has abandoned its pending commits
+    this.#dropPending(); // a host that reopens its store has abandoned its pending commits
     const generation = this.#generation;
     this.#timeline.after(1, () => {
       if (generation !== this.#generation) return;
@@ -309,7 +309,7 @@ export class SimStore implements Store, Ledger {
 
   /** Simulates a crash. Pending callbacks never fire. Acknowledged commits survive unless `kind` is worse than `survives`. */
   crash(kind: CrashKind = 'process-kill'): void {
-    this.#lose(this.#torn());
+    this.#dropPending(this.#torn());
     const flip = this.#flip();
     if (flip > 0 && this.#random.chance(flip)) this.#disk.flip(this.#random);
     if (this.#disk.holder === this) this.#disk.holder = null;
@@ -332,7 +332,7 @@ export class SimStore implements Store, Ledger {
 
   /** Returns all durable records, sorted as `open` returns them. */
   records(): readonly StoredWrite[] {
-    return this.#disk.records.all().toSorted((a, b) => order(a.room, b.room) || order(a.table, b.table) || order(a.key, b.key));
+    return this.#disk.records.all().toSorted((a, b) => compareStrings(a.room, b.room) || compareStrings(a.table, b.table) || compareStrings(a.key, b.key));
   }
 
   #settle(): void {
@@ -352,7 +352,7 @@ export class SimStore implements Store, Ledger {
   }
 
   /** Drops the pending commits, after applying a random prefix of them and possibly tearing the next one. */
-  #lose(torn = 0): void {
+  #dropPending(torn = 0): void {
     const reached = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
     for (const { commit, incarnation } of this.#pending.slice(0, reached)) this.#disk.apply(commit, incarnation);
     const next = this.#failure === null ? this.#pending[reached] : undefined;
@@ -380,14 +380,14 @@ export class SimStore implements Store, Ledger {
         realmHash: this.#realmHash,
       });
       const bodyHash = sha256(body);
-      const leaf = ledgerLeafOfHash(header, bodyHash, sha256);
+      const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
       this.#hashed.push({ index, header, bodyHash, body, leaf, nodes: concat(...this.#range.append(leaf)) });
     }
   }
 }
 
 /** FNV-1a over all fields of the writes, which always detects a single flipped bit. */
-function sumOf(writes: readonly RecordWrite[]): number {
+function checksum(writes: readonly RecordWrite[]): number {
   let sum = 0x811c9dc5;
   for (const { room, table, key, version, value } of writes) {
     const text = `${room}\0${table}\0${key}\0${version}\0${value ?? ''}\0${value === null}`;
@@ -396,6 +396,6 @@ function sumOf(writes: readonly RecordWrite[]): number {
   return sum;
 }
 
-function order(a: string, b: string): number {
+function compareStrings(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -15,14 +15,14 @@ export interface Scheduled {
 
 type Run = (argument: never) => void;
 
-interface Later {
+interface OverflowBucket {
   head: number;
   tail: number;
 }
 
 const RING = 8192; // about eight seconds, which covers a fleet's heartbeats, retries and leases
 const MASK = RING - 1;
-const SLOTS_AT_FIRST = 256;
+const INITIAL_SLOTS = 256;
 
 export class Timeline {
   #now: Millis = 0;
@@ -31,14 +31,14 @@ export class Timeline {
   readonly #tails = new Int32Array(RING);
   /** One bit for each non-empty bucket. */
   readonly #full = new Int32Array(RING / 32);
-  #next = new Int32Array(SLOTS_AT_FIRST);
+  #next = new Int32Array(INITIAL_SLOTS);
   /** Each slot's generation, incremented when it is freed, so that a late `cancel` cannot affect the slot's next event. */
-  #turns = new Int32Array(SLOTS_AT_FIRST);
+  #generations = new Int32Array(INITIAL_SLOTS);
   readonly #runs: (Run | null)[] = [];
   readonly #arguments: unknown[] = [];
   #slots = 0;
   #free = -1;
-  readonly #later = new Map<Millis, Later>();
+  readonly #later = new Map<Millis, OverflowBucket>();
   /** A binary heap of the times in `#later`. They are distinct, so ties cannot occur. */
   readonly #laterTimes: Millis[] = [];
 
@@ -53,7 +53,7 @@ export class Timeline {
 
   at(time: Millis, run: () => void): Scheduled {
     const slot = this.#post(time, run, undefined);
-    return new Handle(this, slot, this.#turns[slot]!);
+    return new Handle(this, slot, this.#generations[slot]!);
   }
 
   after(delay: Millis, run: () => void): Scheduled {
@@ -66,8 +66,8 @@ export class Timeline {
   }
 
   /** Cancels an event. Only for use by `Handle`. */
-  callOff(slot: number, turn: number): void {
-    if (this.#turns[slot] !== turn || this.#runs[slot] === null) return;
+  callOff(slot: number, generation: number): void {
+    if (this.#generations[slot] !== generation || this.#runs[slot] === null) return;
     this.#runs[slot] = null;
     this.#arguments[slot] = undefined;
     this.#pending -= 1;
@@ -78,7 +78,7 @@ export class Timeline {
     for (;;) {
       const time = this.#nextTime();
       if (time < 0 || time > until) return false;
-      if (time > this.#now) this.#reach(time);
+      if (time > this.#now) this.#advanceTo(time);
       const bucket = time & MASK;
       const slot = this.#heads[bucket]!;
       const next = this.#next[slot]!;
@@ -88,7 +88,7 @@ export class Timeline {
       const argument = this.#arguments[slot] as never;
       this.#arguments[slot] = undefined;
       this.#runs[slot] = null;
-      this.#turns[slot]! += 1;
+      this.#generations[slot]! += 1;
       this.#next[slot] = this.#free;
       this.#free = slot;
       if (run === null) continue;
@@ -102,7 +102,7 @@ export class Timeline {
   idleUntil(time: Millis): void {
     const next = this.#nextTime();
     assert(next < 0 || next >= time, `events lie before ${time} ms`);
-    if (time > this.#now) this.#reach(time);
+    if (time > this.#now) this.#advanceTo(time);
   }
 
   #post(time: Millis, run: Run, argument: unknown): number {
@@ -162,7 +162,7 @@ export class Timeline {
   }
 
   /** Advances the clock, and moves events that are now within range from the heap into the ring. */
-  #reach(time: Millis): void {
+  #advanceTo(time: Millis): void {
     this.#now = time;
     const heap = this.#laterTimes;
     while (heap.length > 0 && heap[0]! - time < RING) {
@@ -176,11 +176,11 @@ export class Timeline {
 
   #grow(): void {
     const next = new Int32Array(this.#next.length * 2);
-    const turns = new Int32Array(next.length);
+    const generations = new Int32Array(next.length);
     next.set(this.#next);
-    turns.set(this.#turns);
+    generations.set(this.#generations);
     this.#next = next;
-    this.#turns = turns;
+    this.#generations = generations;
   }
 
   #pushTime(time: Millis): void {
@@ -215,15 +215,15 @@ export class Timeline {
 class Handle implements Scheduled {
   readonly #timeline: Timeline;
   readonly #slot: number;
-  readonly #turn: number;
+  readonly #generation: number;
 
-  constructor(timeline: Timeline, slot: number, turn: number) {
+  constructor(timeline: Timeline, slot: number, generation: number) {
     this.#timeline = timeline;
     this.#slot = slot;
-    this.#turn = turn;
+    this.#generation = generation;
   }
 
   cancel(): void {
-    this.#timeline.callOff(this.#slot, this.#turn);
+    this.#timeline.callOff(this.#slot, this.#generation);
   }
 }

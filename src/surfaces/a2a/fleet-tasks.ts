@@ -46,14 +46,14 @@ export function fleetSkills({ contracts }: MessageClient): AgentSkill[] {
 }
 
 export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): A2ARequestHandler {
-  const signalOf = ({ user }: ServerCallContext): AbortSignal => (user as Caller).signal;
+  const requestSignal = ({ user }: ServerCallContext): AbortSignal => (user as Caller).signal;
   const isOpen = ({ state }: MessageState): boolean => state === 'pending' || state === 'held';
   const translate = (error: unknown): never => {
     if (!(error instanceof SkeinError)) throw new sdk.A2AError('internal error');
     if (error.code === 'not-found') throw new sdk.TaskNotFoundError(error.message);
     throw new (/^(?:invalid-|payload-too-large)/.test(error.code) ? sdk.RequestMalformedError : sdk.A2AError)(error.message);
   };
-  const messageIn = (task: string): string => {
+  const messageIdFromTask = (task: string): string => {
     if (/^[0-9a-f]{32}(?:\.[\w-]+)?$/.test(task)) return task.slice(0, 32);
     throw new sdk.TaskNotFoundError('the fleet has no task with this id');
   };
@@ -65,13 +65,13 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     if (!message?.messageId) throw new sdk.RequestMalformedError('message.messageId is required');
     if (message.taskId)
       throw new sdk.UnsupportedOperationError('a client cannot change or approve a task: cancel it, or send a new one');
-    const [type, data] = contentOf(message, message.metadata?.['skill'] ?? metadata?.['skill']);
+    const [type, data] = parseContent(message, message.metadata?.['skill'] ?? metadata?.['skill']);
     const options = { token: sha256Hex(`a2a ${JSON.stringify(message.messageId)}`), trace: (user as Caller).headers };
     const id = await client.send(type, data, options).catch(translate);
     return message.contextId ? `${id}.${Buffer.from(message.contextId).toString('base64url')}` : id;
   }
 
-  function contentOf({ parts }: Message, skill: unknown): readonly [type: string, data: unknown] {
+  function parseContent({ parts }: Message, skill: unknown): readonly [type: string, data: unknown] {
     const all = [...client.contracts];
     const named = skill === undefined ? all : all.filter(([id, { type }]) => skill === id || skill === type);
     if (named.length !== 1)
@@ -83,11 +83,11 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     throw new sdk.ContentTypeNotSupportedError(`${type} takes exactly one part, which must be a data part`);
   }
 
-  function taskOf(id: string, now: MessageState): Task {
+  function toTask(id: string, current: MessageState): Task {
     const contextId = id.length > 32 ? Buffer.from(id.slice(33), 'base64url').toString() : id;
     const waits =
-      now.state === 'held' ? now.approvals.map((one) => `waiting for a person to decide ${one.id}: ${one.reason}`) : [];
-    const text = 'error' in now ? now.error : waits.join('\n');
+      current.state === 'held' ? current.approvals.map((one) => `waiting for a person to decide ${one.id}: ${one.reason}`) : [];
+    const text = 'error' in current ? current.error : waits.join('\n');
     const message = {
       messageId: sha256Hex(JSON.stringify([id, text])),
       role: 'ROLE_AGENT',
@@ -95,25 +95,25 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       contextId,
       parts: [{ text }],
     };
-    const hasResult = now.state === 'completed' && now.result !== null;
+    const hasResult = current.state === 'completed' && current.result !== null;
     return sdk.Task.fromJSON({
       id,
       contextId,
-      status: { state: STATES[now.state], ...(text === '' ? {} : { message }) },
-      artifacts: hasResult ? [{ artifactId: 'result', name: 'result', parts: [{ data: now.result, mediaType: JSON_TYPE }] }] : [],
-      metadata: now.state === 'held' ? { approvals: now.approvals } : undefined,
+      status: { state: STATES[current.state], ...(text === '' ? {} : { message }) },
+      artifacts: hasResult ? [{ artifactId: 'result', name: 'result', parts: [{ data: current.result, mediaType: JSON_TYPE }] }] : [],
+      metadata: current.state === 'held' ? { approvals: current.approvals } : undefined,
     });
   }
 
   /** Streams the task and then its changes. `shown` is the state that is sent first. */
   async function* stream(id: string, shown: MessageState, signal: AbortSignal): AsyncGenerator<StreamResponse, void> {
-    yield { payload: { $case: 'task', value: taskOf(id, shown) } };
+    yield { payload: { $case: 'task', value: toTask(id, shown) } };
     let last = JSON.stringify(shown);
     try {
-      for await (const now of client.watch(shown.id, signal)) {
-        if (JSON.stringify(now) === last) continue;
-        last = JSON.stringify(now);
-        const { contextId, status, artifacts, metadata } = taskOf(id, now);
+      for await (const current of client.watch(shown.id, signal)) {
+        if (JSON.stringify(current) === last) continue;
+        last = JSON.stringify(current);
+        const { contextId, status, artifacts, metadata } = toTask(id, current);
         const about = { taskId: id, contextId, metadata };
         for (const artifact of artifacts)
           yield { payload: { $case: 'artifactUpdate', value: { ...about, artifact, append: false, lastChunk: true } } };
@@ -129,30 +129,30 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     getAgentCard: async () => card,
     async sendMessage(request, context) {
       const id = await send(request, context);
-      let last: MessageState = { id: messageIn(id), state: 'pending' };
+      let last: MessageState = { id: messageIdFromTask(id), state: 'pending' };
       const waitMs = request.configuration?.returnImmediately === true ? 0 : Infinity;
       try {
-        for await (last of client.watch(last.id, signalOf(context), waitMs)) if (last.state === 'held') break;
+        for await (last of client.watch(last.id, requestSignal(context), waitMs)) if (last.state === 'held') break;
       } catch (error) {
         // After any other error the message is still stored, so return the task: the client needs its id.
         if (error instanceof SkeinError && error.code === 'not-found') translate(error);
       }
-      return taskOf(id, last);
+      return toTask(id, last);
     },
     async *sendMessageStream(request, context) {
       const id = await send(request, context);
-      yield* stream(id, { id: messageIn(id), state: 'pending' }, signalOf(context));
+      yield* stream(id, { id: messageIdFromTask(id), state: 'pending' }, requestSignal(context));
     },
     async *resubscribe({ id }, context) {
-      const now = await client.state(messageIn(id), signalOf(context)).catch(translate);
-      if (!isOpen(now)) throw new sdk.UnsupportedOperationError('the task has ended: get it instead');
-      yield* stream(id, now, signalOf(context));
+      const current = await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate);
+      if (!isOpen(current)) throw new sdk.UnsupportedOperationError('the task has ended: get it instead');
+      yield* stream(id, current, requestSignal(context));
     },
-    getTask: async ({ id }, context) => taskOf(id, await client.state(messageIn(id), signalOf(context)).catch(translate)),
+    getTask: async ({ id }, context) => toTask(id, await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate)),
     async cancelTask({ id }, context) {
-      const before = await client.state(messageIn(id), signalOf(context)).catch(translate);
-      const after = isOpen(before) ? await client.cancel(before.id, signalOf(context)).catch(translate) : before;
-      if (isOpen(after) || after.state === 'cancelled') return taskOf(id, after);
+      const before = await client.state(messageIdFromTask(id), requestSignal(context)).catch(translate);
+      const after = isOpen(before) ? await client.cancel(before.id, requestSignal(context)).catch(translate) : before;
+      if (isOpen(after) || after.state === 'cancelled') return toTask(id, after);
       throw new sdk.TaskNotCancelableError('the task has ended');
     },
     listTasks: () =>

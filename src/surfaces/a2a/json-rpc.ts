@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
-import { parsed } from '../shared/calls.ts';
+import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Caller } from './fleet-tasks.ts';
 
 type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/errors') & typeof import('@a2a-js/sdk/server');
@@ -51,13 +51,13 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
       return http.json(failed(null, new sdk.ContentTypeNotSupportedError(`the content type "${type}" is not application/json`)));
     const body = await readBody(http.env.incoming);
     if (body === null) return http.json(refusal(413, `the request body exceeds ${BODY_BYTES_MAX} bytes`), 413);
-    const call = parsed(body) as Record<string, unknown> | null;
+    const call = parseJsonOrNull(body) as Record<string, unknown> | null;
     if (call === null || typeof call !== 'object')
       return http.json(errorResponse(null, { code: PARSE_ERROR, message: 'the request is not a JSON object' }));
     try {
       const context = sdk.defaultServerCallContextBuilder({
         extensions: sdk.Extensions.parseServiceParameter(http.req.header(sdk.HTTP_EXTENSION_HEADER)),
-        user: callerOf(http.env),
+        user: buildCaller(http.env),
         headers: http.env.incoming.headers,
         requestedVersion: http.req.header(sdk.A2A_VERSION_HEADER) ?? '',
       });
@@ -91,9 +91,9 @@ function errorResponse(
 }
 
 /** Builds the caller for the SDK. All clients share one token, so none has a name. */
-function callerOf({ incoming, outgoing }: HttpBindings): Caller {
-  const left = new AbortController();
-  if (outgoing.destroyed) left.abort();
-  outgoing.once('close', () => left.abort());
-  return { isAuthenticated: false, userName: '', headers: incoming.headers, signal: left.signal };
+function buildCaller({ incoming, outgoing }: HttpBindings): Caller {
+  const disconnected = new AbortController();
+  if (outgoing.destroyed) disconnected.abort();
+  outgoing.once('close', () => disconnected.abort());
+  return { isAuthenticated: false, userName: '', headers: incoming.headers, signal: disconnected.signal };
 }

@@ -9,12 +9,12 @@ import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import { getRequestListener, type HttpBindings } from '@hono/node-server';
 import { Hono } from 'hono';
 import type { MessageClient } from '../../features/fleet/index.ts';
-import { createGuardedServer, openKeptRecords, type Outcome } from '../../platform/index.ts';
+import { createGuardedServer, openSurfaceRecords, type Outcome } from '../../platform/index.ts';
 import { Calls } from '../shared/calls.ts';
-import { authorityOf, hasToken } from '../shared/token.ts';
+import { formatAuthority, hasToken } from '../shared/token.ts';
 import { fleetHandler, fleetSkills } from './fleet-tasks.ts';
 import { jsonRpcEndpoint, refusal } from './json-rpc.ts';
-import { KeptTasks, Work } from './work.ts';
+import { DurableTaskStore, RunExecutor } from './work.ts';
 
 interface RunOptions {
   readonly repository: string;
@@ -69,10 +69,10 @@ export async function serveA2a(options: A2aOptions): Promise<Outcome<A2aServer>>
   const failure = await new Promise<Error | undefined>((resolve) => server.once('listening', resolve).once('error', resolve));
   if (failure !== undefined) {
     await backend.value.close();
-    const what = `cannot listen on ${authorityOf(host, port)}: ${failure.message}`;
+    const what = `cannot listen on ${formatAuthority(host, port)}: ${failure.message}`;
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'choose another port with --listen' } };
   }
-  const url = `http://${authorityOf(host, (server.address() as AddressInfo).port)}/`;
+  const url = `http://${formatAuthority(host, (server.address() as AddressInfo).port)}/`;
   // The SDK's handler sends the card's in-memory form, which strict clients reject.
   app.get('/.well-known/agent-card.json', (http) => {
     const advertised = publicUrl ?? (isUnspecified(url) ? reachedAt(http.env.incoming) : url);
@@ -106,16 +106,16 @@ export function isUnspecified(url: string): boolean {
 /** The address by which this client has reached a server that listens on every interface. */
 export function reachedAt({ headers, socket }: IncomingMessage): string {
   const named = `http://${headers.host ?? '0.0.0.0'}/`;
-  return isUnspecified(named) ? `http://${authorityOf(socket.localAddress!, socket.localPort!)}/` : `${new URL(named).origin}/`;
+  return isUnspecified(named) ? `http://${formatAuthority(socket.localAddress!, socket.localPort!)}/` : `${new URL(named).origin}/`;
 }
 
 async function openRuns(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
-  const kept = await openKeptRecords(repository, 'a2a');
+  const kept = await openSurfaceRecords(repository, 'a2a');
   if (!kept.ok) return kept;
   const calls = new Calls(cwd);
-  const tasks = new KeptTasks(kept.value, sdk);
+  const tasks = new DurableTaskStore(kept.value, sdk);
   const buses = new sdk.DefaultExecutionEventBusManager();
-  const work = new Work({ sdk, calls, flags: runFlags, tasks, buses });
+  const work = new RunExecutor({ sdk, calls, flags: runFlags, tasks, buses });
   const close = async (): Promise<void> => {
     work.end();
     await calls.end();

@@ -21,25 +21,25 @@ import type {
   RequestContext,
   TaskStore,
 } from '@a2a-js/sdk/server';
-import { isAlive, type KeptRecords, type ProcessIdentity } from '../../platform/index.ts';
-import { type Call, type Calls, parsed, tasksOf } from '../shared/calls.ts';
+import { isAlive, type SurfaceRecords, type ProcessIdentity } from '../../platform/index.ts';
+import { type Call, type Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';
 import type { RunSummary } from '../shared/schema.ts';
 
 const WAITING_MAX = 100;
 const PATCH_BYTES_MAX = 8 * 1024 * 1024;
-const KEPT_MS = 7 * 24 * 60 * 60 * 1000; // how long a finished task can still be queried
-const LOOK_MS = 1000;
+const RETENTION_MS = 7 * 24 * 60 * 60 * 1000; // how long a finished task can still be queried
+const POLL_MS = 1000;
 
 export type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/server');
 
 /** A durable task store for the SDK's request handler. */
-export class KeptTasks implements TaskStore {
-  readonly #records: KeptRecords;
+export class DurableTaskStore implements TaskStore {
+  readonly #records: SurfaceRecords;
   readonly #sdk: Sdk;
   readonly #memory: TaskStore;
   readonly #written = new Map<string, string>();
 
-  constructor(records: KeptRecords, sdk: Sdk) {
+  constructor(records: SurfaceRecords, sdk: Sdk) {
     this.#records = records;
     this.#sdk = sdk;
     this.#memory = new sdk.InMemoryTaskStore(() => ''); // one shared scope: any client with the token sees all tasks
@@ -47,16 +47,16 @@ export class KeptTasks implements TaskStore {
 
   /** Loads the stored tasks, deletes the expired ones, and returns the unfinished ones in order of arrival (`metadata.came`). */
   async unfinished(): Promise<readonly Task[]> {
-    const left: Task[] = [];
+    const unfinishedTasks: Task[] = [];
     for (const [key, value] of this.#records.before) {
       const task = this.#sdk.Task.fromJSON(value);
       const at = Date.parse(task.status?.timestamp ?? '');
-      if (this.#isOver(task) && !(at > Date.now() - KEPT_MS)) await this.#records.put(key, null);
+      if (this.#isOver(task) && !(at > Date.now() - RETENTION_MS)) await this.#records.put(key, null);
       else await this.#memory.save(task, new this.#sdk.ServerCallContext());
-      if (!this.#isOver(task)) left.push(task);
+      if (!this.#isOver(task)) unfinishedTasks.push(task);
     }
-    const came = ({ metadata }: Task): string => String(metadata?.['came']);
-    return left.toSorted((a, b) => (came(a) < came(b) ? -1 : 1));
+    const arrivalKey = ({ metadata }: Task): string => String(metadata?.['came']);
+    return unfinishedTasks.toSorted((a, b) => (arrivalKey(a) < arrivalKey(b) ? -1 : 1));
   }
 
   #isOver({ status }: Task): boolean {
@@ -65,7 +65,7 @@ export class KeptTasks implements TaskStore {
   }
 
   readonly save: TaskStore['save'] = async (task, context) => {
-    const value = this.#sdk.Task.toJSON(task) as Parameters<KeptRecords['put']>[1];
+    const value = this.#sdk.Task.toJSON(task) as Parameters<SurfaceRecords['put']>[1];
     const written = JSON.stringify(value);
     // Skips repeats, because every listener saves each event.
     if (this.#written.get(task.id) !== written) await this.#records.put(task.id, value);
@@ -77,33 +77,33 @@ export class KeptTasks implements TaskStore {
   readonly list: TaskStore['list'] = (asked, context) => this.#memory.list(asked, context);
 }
 
-export interface WorkOptions {
+export interface RunExecutorOptions {
   readonly sdk: Sdk;
   readonly calls: Calls;
   /** The command-line flags of every run, which set its agents and limits. */
   readonly flags: readonly string[];
-  readonly tasks: KeptTasks;
+  readonly tasks: DurableTaskStore;
   readonly buses: DefaultExecutionEventBusManager;
 }
 
 /** The SDK's executor, which queues tasks and runs them. */
-export class Work implements AgentExecutor {
-  readonly #options: WorkOptions;
+export class RunExecutor implements AgentExecutor {
+  readonly #options: RunExecutorOptions;
   /** The running task and the queued ones, by id. */
   readonly #tasks = new Map<string, { readonly done: Promise<void>; readonly cancel: AbortController }>();
   #last: Promise<unknown> = Promise.resolve();
   #isEnding = false;
 
-  constructor(options: WorkOptions) {
+  constructor(options: RunExecutorOptions) {
     this.#options = options;
   }
 
   async execute({ taskId, contextId, userMessage, task: known }: RequestContext, bus: ExecutionEventBus): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
-    const voice = new Voice(this.#options, { taskId, contextId }, bus);
+    const publisher = new TaskPublisher(this.#options, { taskId, contextId }, bus);
     if (known?.status !== undefined) {
-      const words = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
-      await voice.status(known.status.state, words);
+      const statusText = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
+      await publisher.status(known.status.state, statusText);
       // Wait for the task to end. When this returns, the SDK considers it finished, disconnects its listeners, and would cancel
       // it without calling `cancelTask`.
       return this.#tasks.get(taskId)?.done;
@@ -111,40 +111,40 @@ export class Work implements AgentExecutor {
     const timestamp = new Date().toISOString();
     const status = { state: TaskState.TASK_STATE_SUBMITTED, message: undefined, timestamp };
     const metadata = { came: `${timestamp} ${taskId}` };
-    await voice.say(AgentEvent.task({ id: taskId, contextId, status, artifacts: [], history: [userMessage], metadata }));
-    const asked = wordsIn(userMessage);
-    if (asked === '')
-      return voice.status(TaskState.TASK_STATE_REJECTED, 'the message has no text part: describe the task in plain text');
+    await publisher.publish(AgentEvent.task({ id: taskId, contextId, status, artifacts: [], history: [userMessage], metadata }));
+    const taskText = messageText(userMessage);
+    if (taskText === '')
+      return publisher.status(TaskState.TASK_STATE_REJECTED, 'the message has no text part: describe the task in plain text');
     if (this.#tasks.size >= WAITING_MAX)
-      return voice.status(TaskState.TASK_STATE_REJECTED, `the queue is full (${WAITING_MAX} tasks): retry later`);
-    await this.#inTurn(taskId, voice, () => this.#start(taskId, asked, voice));
+      return publisher.status(TaskState.TASK_STATE_REJECTED, `the queue is full (${WAITING_MAX} tasks): retry later`);
+    await this.#enqueue(taskId, publisher, () => this.#start(taskId, taskText, publisher));
   }
 
   /** Continues the tasks that an earlier process accepted, and returns their number. */
   async restore(): Promise<number> {
     const { tasks, buses, sdk } = this.#options;
-    const left = await tasks.unfinished();
-    for (const { id, contextId, history, metadata } of left) {
+    const unfinishedTasks = await tasks.unfinished();
+    for (const { id, contextId, history, metadata } of unfinishedTasks) {
       const context = new sdk.ServerCallContext();
       const bus = buses.createOrGetByTaskId(id, context);
-      const voice = new Voice(this.#options, { taskId: id, contextId }, bus);
-      const asked = wordsIn(history[0]!);
-      const { began, run } = (metadata ?? {}) as { readonly began?: Began; readonly run?: string };
+      const publisher = new TaskPublisher(this.#options, { taskId: id, contextId }, bus);
+      const taskText = messageText(history[0]!);
+      const { began, run } = (metadata ?? {}) as { readonly began?: RunStart; readonly run?: string };
       const begin = async (signal: AbortSignal): Promise<Call> => {
         signal.addEventListener('abort', () => stop(began?.by ?? null));
-        const known = run ?? (began === undefined ? null : await this.#runOf(id, began, voice));
-        return known === null ? this.#start(id, asked, voice) : this.#goOn(known, voice);
+        const known = run ?? (began === undefined ? null : await this.#findStartedRun(id, began, publisher));
+        return known === null ? this.#start(id, taskText, publisher) : this.#continueRun(known, publisher);
       };
       // Report errors as the SDK's handler does for a task that it started.
-      const failed = (error: Error): Promise<void> => voice.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
-      void this.#inTurn(id, voice, begin)
+      const failed = (error: Error): Promise<void> => publisher.status(sdk.TaskState.TASK_STATE_FAILED, error.message);
+      void this.#enqueue(id, publisher, begin)
         .catch(failed)
         .finally(() => {
           bus.finished();
           buses.cleanupByTaskId(id, context);
         });
     }
-    return left.length;
+    return unfinishedTasks.length;
   }
 
   /** Stops starting tasks. Unfinished ones stay stored for the next process. */
@@ -152,12 +152,12 @@ export class Work implements AgentExecutor {
     this.#isEnding = true;
   }
 
-  async #inTurn(id: string, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+  async #enqueue(id: string, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const cancel = new AbortController();
     const { signal } = cancel;
     const done = Promise.race([this.#last, once(signal, 'abort')]).then(async () => {
-      if (!this.#isEnding && !signal.aborted) await this.#work(signal, voice, begin);
-      if (signal.aborted) await voice.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
+      if (!this.#isEnding && !signal.aborted) await this.#runTask(signal, publisher, begin);
+      if (signal.aborted) await publisher.status(this.#options.sdk.TaskState.TASK_STATE_CANCELED);
     });
     this.#tasks.set(id, { done, cancel });
     this.#last = this.#last.then(() => done).catch(() => {});
@@ -168,19 +168,19 @@ export class Work implements AgentExecutor {
     }
   }
 
-  async #work(signal: AbortSignal, voice: Voice, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
+  async #runTask(signal: AbortSignal, publisher: TaskPublisher, begin: (signal: AbortSignal) => Promise<Call>): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const call = await begin(signal);
     signal.addEventListener('abort', call.stop);
     if (signal.aborted) call.stop();
-    const document = parsed(await call.document) as
+    const document = parseJsonOrNull(await call.document) as
       | RunSummary
       | { readonly schema: 'skein.problem.v1'; readonly what: string }
       | null;
     if (signal.aborted || this.#isEnding) return;
     if (document === null || document.schema !== 'skein.run-summary.v1')
-      return voice.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run exited without a result' : document.what);
-    const patch = document.landed === 0 ? [] : [text(await patchOf(document), 'text/x-patch', `skein-${document.run}.patch`)];
+      return publisher.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run exited without a result' : document.what);
+    const patch = document.landed === 0 ? [] : [text(await readPatch(document), 'text/x-patch', `skein-${document.run}.patch`)];
     const report: Part = {
       content: { $case: 'data', value: document },
       metadata: undefined,
@@ -189,58 +189,58 @@ export class Work implements AgentExecutor {
     };
     const about = { name: `run ${document.run}`, description: document.exit.why };
     const artifact = { artifactId: `run-${document.run}`, ...about, parts: [...patch, report], metadata: {}, extensions: [] };
-    await voice.say(AgentEvent.artifactUpdate({ ...voice.of, artifact, append: false, lastChunk: true, metadata: {} }));
-    await voice.status(document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED, outcomeText(document));
+    await publisher.publish(AgentEvent.artifactUpdate({ ...publisher.ids, artifact, append: false, lastChunk: true, metadata: {} }));
+    await publisher.status(document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED, outcomeText(document));
   }
 
-  async #start(id: string, asked: string, voice: Voice): Promise<Call> {
+  async #start(id: string, taskText: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     const at = new Date().toISOString();
-    // The child gets its task only after its identity is stored. A crash before that leaves no run, and after it `#runOf` can
+    // The child gets its task only after its identity is stored. A crash before that leaves no run, and after it `#findStartedRun` can
     // find the run.
     const piped = async (by: ProcessIdentity | null): Promise<string> => {
-      await voice.working('', { began: { at, by } });
-      return tasksOf([asked], [taskOf(id)]);
+      await publisher.working('', { began: { at, by } });
+      return encodeTasks([taskText], [runTaskId(id)]);
     };
-    return voice.follow(calls.start(['run', '-', ...flags], voice.heard, piped));
+    return publisher.follow(calls.start(['run', '-', ...flags], publisher.onRunEvent, piped));
   }
 
   /**
    * Finds the run that was started for a task, if the server stopped before learning its number. Returns null if none was
    * started.
    */
-  async #runOf(id: string, { at, by }: Began, voice: Voice): Promise<string | null> {
-    for (let looks = 0; ; looks++) {
+  async #findStartedRun(id: string, { at, by }: RunStart, publisher: TaskPublisher): Promise<string | null> {
+    for (let polls = 0; ; polls++) {
       const mayBegin = by !== null && isAlive(by); // checked first: the child may start its run and exit while the runs are read
-      const { runs = [] } = (await this.#ask(['runs'])) as { readonly runs?: readonly { run: string; startedAt: string }[] };
+      const { runs = [] } = (await this.#runCommand(['runs'])) as { readonly runs?: readonly { run: string; startedAt: string }[] };
       for (const { run, startedAt } of runs) {
         if (startedAt < at) continue;
-        const { tasks = [] } = (await this.#ask(['runs', 'show', run])) as Partial<RunSummary>;
-        if (tasks.some((task) => task.id === taskOf(id))) return run;
+        const { tasks = [] } = (await this.#runCommand(['runs', 'show', run])) as Partial<RunSummary>;
+        if (tasks.some((task) => task.id === runTaskId(id))) return run;
       }
       if (!mayBegin) return null;
-      if (looks === 0) await voice.working('waiting for the run that was started before the server restarted');
-      await sleep(LOOK_MS, undefined, { ref: false });
+      if (polls === 0) await publisher.working('waiting for the run that was started before the server restarted');
+      await sleep(POLL_MS, undefined, { ref: false });
     }
   }
 
   /** Continues an existing run: waits while it is live, then reads its result or resumes it. */
-  async #goOn(run: string, voice: Voice): Promise<Call> {
+  async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     const day = flags.filter((flag) => flag.startsWith('--max-cost-day=')); // a run stores its other limits itself
-    await voice.working(`resuming run ${run}`, { run });
+    await publisher.working(`resuming run ${run}`, { run });
     for (;;) {
-      const { state, summary } = (await this.#ask(['status', run])) as { state?: string; summary?: RunSummary };
+      const { state, summary } = (await this.#runCommand(['status', run])) as { state?: string; summary?: RunSummary };
       if (state !== 'live') {
         const isOver = summary?.phase === 'finished' || (summary?.phase === 'stopped' && !INTERRUPTED.has(summary.reason));
-        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...day], voice.heard);
+        return isOver ? calls.start(['runs', 'show', run]) : calls.start(['resume', run, ...day], publisher.onRunEvent);
       }
-      await sleep(LOOK_MS, undefined, { ref: false });
+      await sleep(POLL_MS, undefined, { ref: false });
     }
   }
 
-  async #ask(words: readonly string[]): Promise<object> {
-    return parsed(await this.#options.calls.start(words).document) ?? {};
+  async #runCommand(args: readonly string[]): Promise<object> {
+    return parseJsonOrNull(await this.#options.calls.start(args).document) ?? {};
   }
 
   readonly cancelTask = async (taskId: string): Promise<void> => {
@@ -249,7 +249,7 @@ export class Work implements AgentExecutor {
 }
 
 /** When a run was started for a task, and by which process. */
-interface Began {
+interface RunStart {
   readonly at: string;
   readonly by: ProcessIdentity | null;
 }
@@ -266,49 +266,49 @@ function stop(by: ProcessIdentity | null): void {
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
 
 /** The id of the single task in the run for this A2A task. */
-function taskOf(id: string): string {
+function runTaskId(id: string): string {
   return `a2a-${id.replace(/[^0-9A-Za-z]/g, '').slice(0, 12)}`;
 }
 
 /** Publishes the events of one task in order. Each is stored before it is sent to the listeners. */
-class Voice {
-  readonly of: { readonly taskId: string; readonly contextId: string };
+class TaskPublisher {
+  readonly ids: { readonly taskId: string; readonly contextId: string };
   readonly #sdk: Sdk;
-  readonly #keeper: { processEvent(event: AgentExecutionEvent): Promise<void> };
+  readonly #resultManager: { processEvent(event: AgentExecutionEvent): Promise<void> };
   readonly #bus: ExecutionEventBus;
-  #said: Promise<void> = Promise.resolve();
+  #lastPublish: Promise<void> = Promise.resolve();
 
-  constructor({ sdk, tasks }: WorkOptions, of: Voice['of'], bus: ExecutionEventBus) {
-    this.of = of;
+  constructor({ sdk, tasks }: RunExecutorOptions, ids: TaskPublisher['ids'], bus: ExecutionEventBus) {
+    this.ids = ids;
     this.#sdk = sdk;
-    this.#keeper = new sdk.ResultManager(tasks, new sdk.ServerCallContext());
+    this.#resultManager = new sdk.ResultManager(tasks, new sdk.ServerCallContext());
     this.#bus = bus;
   }
 
-  say(event: AgentExecutionEvent): Promise<void> {
-    this.#said = this.#said.then(async () => {
-      await this.#keeper.processEvent(event);
+  publish(event: AgentExecutionEvent): Promise<void> {
+    this.#lastPublish = this.#lastPublish.then(async () => {
+      await this.#resultManager.processEvent(event);
       this.#bus.publish(event);
     });
-    return this.#said;
+    return this.#lastPublish;
   }
 
-  status(state: number, words = '', metadata: Readonly<Record<string, unknown>> = {}): Promise<void> {
+  status(state: number, statusText = '', metadata: Readonly<Record<string, unknown>> = {}): Promise<void> {
     const { AgentEvent, Role } = this.#sdk;
-    const parts = { messageId: randomUUID(), role: Role.ROLE_AGENT, parts: [text(words)], ...this.of };
-    const message = words === '' ? undefined : { ...parts, extensions: [], metadata: {}, referenceTaskIds: [] };
+    const parts = { messageId: randomUUID(), role: Role.ROLE_AGENT, parts: [text(statusText)], ...this.ids };
+    const message = statusText === '' ? undefined : { ...parts, extensions: [], metadata: {}, referenceTaskIds: [] };
     const status = { state, message, timestamp: new Date().toISOString() };
-    return this.say(AgentEvent.statusUpdate({ ...this.of, status, metadata }));
+    return this.publish(AgentEvent.statusUpdate({ ...this.ids, status, metadata }));
   }
 
-  working(words: string, metadata?: Readonly<Record<string, unknown>>): Promise<void> {
-    return this.status(this.#sdk.TaskState.TASK_STATE_WORKING, words, metadata);
+  working(statusText: string, metadata?: Readonly<Record<string, unknown>>): Promise<void> {
+    return this.status(this.#sdk.TaskState.TASK_STATE_WORKING, statusText, metadata);
   }
 
   /** Turns the progress events of the run into status updates. */
-  readonly heard = (_line: string, event: object | null): void => {
-    const words = event === null ? '' : wordsOf(event as Heard);
-    if (words !== '') void this.working(words);
+  readonly onRunEvent = (_line: string, event: object | null): void => {
+    const statusText = event === null ? '' : formatProgress(event as RunEvent);
+    if (statusText !== '') void this.working(statusText);
   };
 
   /** Stores the run's number as soon as it is known. */
@@ -318,10 +318,10 @@ class Voice {
   }
 }
 
-type Heard = { readonly type: string } & Readonly<Record<'task' | 'agent' | 'outcome' | 'commit', string>>;
+type RunEvent = { readonly type: string } & Readonly<Record<'task' | 'agent' | 'outcome' | 'commit', string>>;
 
 /** The status text for a run event that matters to a waiting client, or '' for any other. */
-function wordsOf({ type, agent, outcome, commit }: Heard): string {
+function formatProgress({ type, agent, outcome, commit }: RunEvent): string {
   if (type === 'attempt-started') return `${agent} started an attempt`;
   if (type === 'attempt-ended') return `attempt by ${agent} ended: ${outcome === 'refused' ? 'rejected' : outcome}`;
   return type === 'landed' ? `landed as ${commit}` : '';
@@ -341,7 +341,7 @@ function outcomeText({ run, tasks, exit }: RunSummary): string {
   ].join('\n');
 }
 
-function wordsIn({ parts }: Message): string {
+function messageText({ parts }: Message): string {
   const words = parts.flatMap(({ content }) => (content?.$case === 'text' ? content.value : []));
   return words.join('\n').trim();
 }
@@ -350,7 +350,7 @@ function text(value: string, mediaType = 'text/plain', filename = ''): Part {
   return { content: { $case: 'text', value }, metadata: undefined, filename, mediaType };
 }
 
-async function patchOf({ repository, base, tip }: RunSummary): Promise<string> {
+async function readPatch({ repository, base, tip }: RunSummary): Promise<string> {
   const range = ['diff', '--binary', '--no-ext-diff', '--no-textconv', base.commit, tip.commit];
   const { stdout } = await promisify(execFile)('git', range, { cwd: repository, maxBuffer: PATCH_BYTES_MAX });
   return stdout;

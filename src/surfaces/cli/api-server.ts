@@ -1,6 +1,6 @@
 /** Starts the HTTP API for `skein console` and `skein up --listen`, on the state directory and the cluster that the flags name. */
 import { basename, dirname, resolve } from 'node:path';
-import { messageOf, SkeinError } from '../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { type ApiServer, openAccess, serveApi, type ServeOptions } from '../http/index.ts';
@@ -19,7 +19,7 @@ export async function startApiServer(
   // If `--home` names a `.skein` directory, runs and the mesh are looked up in its parent. Any other `--home` has no runs.
   const hasRuns = flags.text('home') === null || basename(home) === '.skein';
   const cwd = flags.text('home') !== null && hasRuns ? dirname(home) : surface.cwd;
-  const pathOf = (flag: string): string | null => (flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!));
+  const resolvedPath = (flag: string): string | null => (flags.text(flag) === null ? null : resolve(surface.cwd, flags.text(flag)!));
   try {
     const access = await openAccess({
       home,
@@ -27,9 +27,9 @@ export async function startApiServer(
       host,
       plainRemote: command === 'console',
       publicUrl: flags.text('public-url'),
-      httpsCert: pathOf('https-cert'),
-      httpsKey: pathOf('https-key'),
-      file: pathOf('access'),
+      httpsCert: resolvedPath('https-cert'),
+      httpsKey: resolvedPath('https-key'),
+      file: resolvedPath('access'),
       log: (line) => surface.stderr.write(`skein: ${line}\n`),
     });
     return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, hasRuns, cluster, access }) };
@@ -38,6 +38,6 @@ export async function startApiServer(
       return refuse('missing', error.message, [], `skein help ${command}`);
     if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);
     if ((error as NodeJS.ErrnoException).path !== undefined) throw error;
-    return refuse('missing', messageOf(error), [], 'pass another address to --listen');
+    return refuse('missing', errorMessage(error), [], 'pass another address to --listen');
   }
 }

@@ -1,8 +1,8 @@
 #!/usr/bin/env node
 // The entry point of `skein`. It checks the Node version and the platform, then loads the CLI. An old Node must be able to parse
 // it, so it has no static imports and no recent syntax.
-const found = process.versions.node.split('.').map(Number);
-if (found[0]! < 22 || (found[0] === 22 && found[1]! < 18)) {
+const nodeVersion = process.versions.node.split('.').map(Number);
+if (nodeVersion[0]! < 22 || (nodeVersion[0] === 22 && nodeVersion[1]! < 18)) {
   process.stderr.write(
     'skein needs Node 22.18 or newer and found ' + process.versions.node + '. Install it from https://nodejs.org\n',
   );
@@ -13,17 +13,17 @@ if (found[0]! < 22 || (found[0] === 22 && found[1]! < 18)) {
 } else {
   // Suppresses two experimental-feature warnings that would interrupt the output: SQLite on Node 22, and on Node 24 the type
   // stripping that serves the console from source. Other warnings are still shown.
-  const warn = process.emitWarning.bind(process) as (...said: unknown[]) => void;
-  process.emitWarning = (...said: unknown[]): void => {
-    if (!/^(SQLite|stripTypeScriptTypes) is an experimental feature/.test(String(said[0]))) warn(...said);
+  const warn = process.emitWarning.bind(process) as (...args: unknown[]) => void;
+  process.emitWarning = (...args: unknown[]): void => {
+    if (!/^(SQLite|stripTypeScriptTypes) is an experimental feature/.test(String(args[0]))) warn(...args);
   };
   import('node:module')
     .then((module) => {
       module.enableCompileCache();
       return import('./module-resolution.ts');
     })
-    .then((neighbours) => {
-      neighbours.findNeighboursByName();
+    .then((resolution) => {
+      resolution.registerFastResolver();
       return import('./process.ts');
     })
     .then((surface) => surface.start())

@@ -9,16 +9,16 @@ import type { Surface } from '../shared/surface.ts';
 import { bytes, clean } from '../shared/terminal.ts';
 import { formatTimeLimit } from '../../core/kernel/duration.ts';
 
-/** Returns null if the change is confirmed, and otherwise the problem to report. `loosens` describes the change to the user. */
-export async function refusalToLoosen(flags: Parsed, surface: Surface, loosens: readonly string[]): Promise<Problem | null> {
-  return flags.text('key') === null ? refusalToConfirm(flags, surface, 'relaxes a restriction', loosens) : null;
+/** Returns null if the change is confirmed, and otherwise the problem to report. `changes` describes the change to the user. */
+export async function confirmRelaxation(flags: Parsed, surface: Surface, changes: readonly string[]): Promise<Problem | null> {
+  return flags.text('key') === null ? confirmPlan(flags, surface, 'relaxes a restriction', changes) : null;
 }
 
-/** Returns null if `--yes` or the user confirms the plan. `does` completes the sentence "this command ...". */
-export async function refusalToConfirm(
+/** Returns null if `--yes` or the user confirms the plan. `effect` completes the sentence "this command ...". */
+export async function confirmPlan(
   flags: Parsed,
   surface: Surface,
-  does: string,
+  effect: string,
   plan: readonly string[],
 ): Promise<Problem | null> {
   if (flags.on('yes')) return null;
@@ -26,11 +26,11 @@ export async function refusalToConfirm(
   const answer = await surface.ask(`${lines}Continue? Type yes or no: `);
   if (answer?.trim().toLowerCase() === 'yes') return null;
   if (answer !== null) return { kind: 'refused', what: 'nothing was changed', details: [], next: '' };
-  const what = `this command ${does} and needs confirmation, but there is no terminal`;
+  const what = `this command ${effect} and needs confirmation, but there is no terminal`;
   return { kind: 'usage', what, details: plan, next: flags.commandLine('--yes') };
 }
 
-const NAMES: Readonly<Record<string, string>> = {
+const LIMIT_LABELS: Readonly<Record<string, string>> = {
   agentsMax: 'concurrent agents',
   attemptsMax: 'failed attempts per task',
   wallTime: 'session time limit',
@@ -38,12 +38,12 @@ const NAMES: Readonly<Record<string, string>> = {
 };
 
 /** Formats a raised limit, such as `run budget: 20 USD -> 50 USD`. Costs arrive in millionths of a USD. */
-export function raisedText({ what, from, to }: RaisedLimit): string {
+export function formatRaisedLimit({ what, from, to }: RaisedLimit): string {
   const amount = (value: number | null): string => {
     if (value === null) return 'no limit';
     if (what.endsWith('wallTime')) return formatTimeLimit(value);
     if (/cost/i.test(what)) return `${value / 1e6} USD`;
     return what.endsWith('memory') ? bytes(value) : String(value);
   };
-  return `${NAMES[what] ?? what.replace(/^all\./, 'run.').replace(/\.wallTime$/, '.minutes')}: ${amount(from)} -> ${amount(to)}`;
+  return `${LIMIT_LABELS[what] ?? what.replace(/^all\./, 'run.').replace(/\.wallTime$/, '.minutes')}: ${amount(from)} -> ${amount(to)}`;
 }

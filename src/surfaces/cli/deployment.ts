@@ -5,10 +5,10 @@ import { type ClusterSettings, findCluster } from '../../operations/location.ts'
 import type { Outcome } from '../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../platform/problem.ts';
 import type { Parsed } from '../shared/flags.ts';
-import { locationOf } from '../shared/home.ts';
+import { locationFromFlags } from '../shared/home.ts';
 import type { Surface } from '../shared/surface.ts';
-import { givenAddress, regionStoresOf } from './cluster/address.ts';
-import { securityOf } from './cluster/security-variables.ts';
+import { readClusterAddress, readRegionStores } from './cluster/address.ts';
+import { readSecurityOptions } from './cluster/security-variables.ts';
 
 /** With `create`, the state directory need not exist. */
 type CommandTarget = Target & { readonly create?: boolean };
@@ -26,13 +26,13 @@ export async function operate<T>(flags: Parsed, surface: Surface, target: Comman
 export function operateOnHistory<T>(flags: Parsed, surface: Surface, target: CommandTarget, use: Operation<T>): Promise<T> {
   const reach = flags.on('local') ? 'directory' : target.reach;
   const cluster = reach === 'directory' ? {} : clusterSettings(flags, surface);
-  const location = { ...locationOf(flags, surface), create: target.create ?? false, cluster };
+  const location = { ...locationFromFlags(flags, surface), create: target.create ?? false, cluster };
   return withDeployment(location, { ...target, reach, fleet: flags.text('fleet') ?? target.fleet ?? null }, use);
 }
 
 export function clusterSettings(flags: Parsed, surface: Surface): ClusterSettings {
-  const given = unwrap(givenAddress(flags, surface));
-  return given ?? { security: securityOf(surface) ?? {}, regionStores: unwrap(regionStoresOf(flags, surface)) ?? {} };
+  const given = unwrap(readClusterAddress(flags, surface));
+  return given ?? { security: readSecurityOptions(surface) ?? {}, regionStores: unwrap(readRegionStores(flags, surface)) ?? {} };
 }
 
 /**
@@ -41,7 +41,7 @@ export function clusterSettings(flags: Parsed, surface: Surface): ClusterSetting
  */
 export function clusterAddress(flags: Parsed, surface: Surface): Outcome<ReturnType<typeof findCluster>> {
   try {
-    const location = { ...locationOf(flags, surface), cluster: clusterSettings(flags, surface) };
+    const location = { ...locationFromFlags(flags, surface), cluster: clusterSettings(flags, surface) };
     return { ok: true, value: findCluster(location, flags.text('fleet')) };
   } catch (error) {
     if (!(error instanceof ProblemError)) throw error;

@@ -5,9 +5,9 @@ import { connectToFleet } from '../../operations/running-fleet.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { type Parsed, usage } from '../shared/flags.ts';
-import { homeOf, isHomeNamed } from '../shared/home.ts';
+import { resolveHome, isHomeNamed } from '../shared/home.ts';
 import type { Surface } from '../shared/surface.ts';
-import { givenAddress } from './cluster/address.ts';
+import { readClusterAddress } from './cluster/address.ts';
 
 export interface ExposedFleet {
   readonly client: MessageClient;
@@ -23,7 +23,7 @@ export async function exposedFleet(command: string, flags: Parsed, surface: Surf
     const stray = ['home', 'store', 'nats'].find((name) => flags.text(name) !== null);
     return stray === undefined ? { ok: true, value: null } : usage(`--${stray} requires --fleet`, `skein help ${command}`);
   }
-  const [home, given] = [homeOf(flags, surface, { create: true }), givenAddress(flags, surface)];
+  const [home, given] = [resolveHome(flags, surface, { create: true }), readClusterAddress(flags, surface)];
   if (!home.ok) return home;
   if (!given.ok) return given;
   const address = given.value;

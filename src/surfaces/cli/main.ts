@@ -1,7 +1,7 @@
 /** One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. */
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { parseFlags } from '../shared/flags.ts';
-import { conclude, type ExitCode, fail, styleOf, type Surface, wantsJson } from '../shared/surface.ts';
+import { conclude, type ExitCode, fail, streamStyle, type Surface, wantsJson } from '../shared/surface.ts';
 import type { Problem } from '../../platform/index.ts';
 import { COMMANDS, DEPRECATED_NAMES, EVERYDAY, GROUPS, SUGGESTIONS } from './commands.ts';
 
@@ -73,7 +73,7 @@ async function help(name: string, surface: Surface, isAll = false): Promise<Exit
   const isOverview = name === 'help' || name === 'version';
   if (!isOverview && !Object.hasOwn(COMMANDS, name)) return fail(surface, wantsJson(surface, false), unknownCommand(name));
   const { commandHelp, fullOverview, overview } = await import('./help/text.ts');
-  const style = styleOf(surface, surface.stdout);
+  const style = streamStyle(surface, surface.stdout);
   const lines = !isOverview
     ? commandHelp(name, COMMANDS[name]!, style)
     : isAll

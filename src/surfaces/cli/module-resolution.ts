@@ -7,14 +7,14 @@ import { registerHooks } from 'node:module';
 
 const OWN = new URL('../../', import.meta.url).href;
 
-export function findNeighboursByName(): void {
+export function registerFastResolver(): void {
   registerHooks({
     resolve(name, context, next) {
       const { parentURL = '' } = context;
-      const ending = name.startsWith('.') ? /\.(?:mjs|[jt]s)$/.exec(name)?.[0] : undefined;
-      if (ending === undefined || !(parentURL.startsWith(OWN) || (ending === '.mjs' && parentURL !== '')))
+      const extension = name.startsWith('.') ? /\.(?:mjs|[jt]s)$/.exec(name)?.[0] : undefined;
+      if (extension === undefined || !(parentURL.startsWith(OWN) || (extension === '.mjs' && parentURL !== '')))
         return next(name, context);
-      const format = ending === '.ts' ? 'module-typescript' : 'module';
+      const format = extension === '.ts' ? 'module-typescript' : 'module';
       return { url: new URL(name, parentURL).href, format, shortCircuit: true };
     },
   });

@@ -7,7 +7,7 @@ import { type Parsed, usage } from '../shared/flags.ts';
 /** The zone is required, because a time without one could mean local time or UTC. */
 const ISO_TIME = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
-export function periodOf(flags: Parsed, now: number, example: string): Outcome<Period> {
+export function readPeriod(flags: Parsed, now: number, example: string): Outcome<Period> {
   const period = { since: -Infinity, until: Infinity };
   for (const name of ['since', 'until'] as const) {
     const text = flags.text(name);

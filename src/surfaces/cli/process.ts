@@ -45,9 +45,9 @@ export function processSurface(openFleet?: OpenFleet): Surface {
       if (!process.stdin.isTTY || !process.stderr.isTTY) return null;
       const lines = createInterface({ input: process.stdin, output: process.stderr });
       // Ctrl-C or Ctrl-D gives an empty answer, which means no.
-      const gone = new Promise<string>((resolve) => lines.on('close', () => resolve('')));
+      const closed = new Promise<string>((resolve) => lines.on('close', () => resolve('')));
       try {
-        return await Promise.race([lines.question(question), gone]);
+        return await Promise.race([lines.question(question), closed]);
       } finally {
         lines.close();
       }

@@ -3,11 +3,11 @@
  * redrawn, and a pipe a line of JSON every five seconds.
  */
 import type { Surface } from '../shared/surface.ts';
-import { styleOf } from '../shared/surface.ts';
+import { streamStyle } from '../shared/surface.ts';
 import { clean, clip } from '../shared/terminal.ts';
 
-const PERSON_MS = 100;
-const PROGRAM_MS = 5000;
+const TERMINAL_INTERVAL_MS = 100;
+const JSON_INTERVAL_MS = 5000;
 
 export interface Steps {
   readonly onStep: (what: string, done: number, of: number) => void;
@@ -15,15 +15,15 @@ export interface Steps {
   readonly end: () => void;
 }
 
-export function stepsOn(surface: Surface, verb: string): Steps {
+export function stepProgress(surface: Surface, verb: string): Steps {
   const { stderr } = surface;
-  const style = styleOf(surface, stderr);
+  const style = streamStyle(surface, stderr);
   let last = surface.now(); // so that quick work prints nothing
   let isShown = false;
   return {
     onStep(what, done, of) {
       const now = surface.now();
-      if (now - last < (stderr.isTTY ? PERSON_MS : PROGRAM_MS)) return;
+      if (now - last < (stderr.isTTY ? TERMINAL_INTERVAL_MS : JSON_INTERVAL_MS)) return;
       [last, isShown] = [now, true];
       const line = stderr.isTTY
         ? `\r\u001b[K${style.paint('dim', clip(style, `${verb}  ${done} of ${of}  ${clean(what)}`, style.width - 1))}`
@@ -38,7 +38,7 @@ export function stepsOn(surface: Surface, verb: string): Steps {
  * The passphrase for the private keys in a backup. Returns null if the keys are not wanted, and undefined if they are but
  * `SKEIN_BACKUP_KEY` is not set.
  */
-export function backupKey(surface: Surface, wanted: boolean): string | null | undefined {
+export function backupPassphrase(surface: Surface, wanted: boolean): string | null | undefined {
   const text = surface.env.SKEIN_BACKUP_KEY ?? '';
   return !wanted ? null : text === '' ? undefined : text;
 }

@@ -6,7 +6,7 @@
 import { getHeapSpaceStatistics, setFlagsFromString } from 'node:v8';
 
 const BYTES_MAX = 32 * 2 ** 20;
-const LOOK_MS = 500; // often enough, because it takes several seconds to double
+const POLL_MS = 500; // often enough, because it takes several seconds to double
 
 export function limitYoungGeneration(): void {
   // V8 prints an error for an unknown flag, so this applies only to the version on which it was measured.
@@ -19,5 +19,5 @@ export function limitYoungGeneration(): void {
     if (isFull === bytes >= BYTES_MAX) return;
     isFull = !isFull; // it shrinks while the run is idle, and may then grow again
     setFlagsFromString(`--semi-space-growth-factor=${isFull ? 1 : 2}`);
-  }, LOOK_MS).unref();
+  }, POLL_MS).unref();
 }

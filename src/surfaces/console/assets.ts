@@ -5,7 +5,7 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { extname } from 'node:path';
 import { AGENT_STATES } from '../../features/mesh/index.ts';
-import type { Boot } from './page/cells.ts';
+import type { BootData } from './page/cells.ts';
 import { palette, TOKENS } from './theme.ts';
 
 export const PAGE_POLICY = [
@@ -32,7 +32,7 @@ const COLORS = Object.entries(TOKENS).map(([name, [light, dark]]) => `--${name}:
 let files: Promise<Files> | undefined;
 
 /** The file for a URL path, or null if the path is not one of the console's files. */
-export async function assetOf(path: string): Promise<Asset | null> {
+export async function findAsset(path: string): Promise<Asset | null> {
   if (path === '/') return { type: 'text/html; charset=utf-8', text: PAGE };
   const name = path === '/console.css' ? 'app.css' : /^\/page\/([^/]+)$/.exec(path)?.[1];
   if (name === undefined) return null;
@@ -62,7 +62,7 @@ async function loadFiles(): Promise<Files> {
 
 /** The labels of a mesh's agent classes, by class number. */
 const CLASSES = ['A edge', 'B serverless', 'C persistent', 'D GPU', 'E local', 'F people'];
-const BOOT: Boot = { palettes: [palette(0), palette(1)], states: AGENT_STATES, classes: CLASSES };
+const BOOT: BootData = { palettes: [palette(0), palette(1)], states: AGENT_STATES, classes: CLASSES };
 const ICON = encodeURIComponent(
   '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><path d="M13 8h0M8 5h0M8 11h0M3 2h0M3 14h0" stroke="#3d8fb0" stroke-width="4" stroke-linecap="round"/></svg>',
 );

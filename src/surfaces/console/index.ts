@@ -1,4 +1,4 @@
 /** The web console: its page and its theme. */
-export { assetOf, PAGE_POLICY } from './assets.ts';
+export { findAsset, PAGE_POLICY } from './assets.ts';
 export { cellMap, type SectorBox } from './page/cells.ts';
 export { palette, TOKENS } from './theme.ts';

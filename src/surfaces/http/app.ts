@@ -2,13 +2,13 @@
 import { Hono } from 'hono';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
 import { REQUEST_ENDED } from '../../features/fleet/abort.ts';
-import { assetOf, PAGE_POLICY } from '../console/index.ts';
+import { findAsset, PAGE_POLICY } from '../console/index.ts';
 import type { Access } from './access/index.ts';
 import type { Person, Role } from './person.ts';
 import type { ApiContext } from './context.ts';
-import { ApiError, notFound, problemOf } from './errors.ts';
-import { formatEvent, type ServerEvent, streamOf } from './events.ts';
-import { openApiOf } from './openapi.ts';
+import { ApiError, notFound, toProblemDetails } from './errors.ts';
+import { formatEvent, type ServerEvent, toResponseStream } from './events.ts';
+import { buildOpenApi } from './openapi.ts';
 import { type Http, type HttpEnv, readFields, readJson, readQuery, violations } from './request.ts';
 import { API_PREFIX, type ApiRequest, type Route } from './route.ts';
 import { Snapshots } from './snapshots.ts';
@@ -65,7 +65,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
       await access.authorize(person, role, http);
       return person;
     },
-    lifetime: (http) => lifetimeOf(http, access),
+    lifetime: (http) => requestLifetime(http, access),
   };
   app.use((http, next) => {
     for (const [name, value] of Object.entries(HEADERS)) http.env.outgoing.setHeader(name, value);
@@ -74,13 +74,13 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
   access.install(app);
   const snapshots = new Snapshots();
   for (const route of routes)
-    app.on(route.method, API_PREFIX + route.path, (http) => answer(route, http, point, snapshots, options));
+    app.on(route.method, API_PREFIX + route.path, (http) => handleRoute(route, http, point, snapshots, options));
   let document: object | undefined;
-  app.get('/openapi.json', (http) => http.json((document ??= openApiOf(routes, context.surface.versions.skein))));
+  app.get('/openapi.json', (http) => http.json((document ??= buildOpenApi(routes, context.surface.versions.skein))));
   for (const mount of options.mounts) await mount(point);
   app.all('*', async (http) => {
     const { method, path } = http.req;
-    const asset = ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await assetOf(path) : null;
+    const asset = ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await findAsset(path) : null;
     if (asset !== null) return http.body(asset.text, 200, { 'Content-Type': asset.type });
     await point.admit(http, 'viewer');
     const allowed = routes.filter((route) => new RegExp(`^${API_PREFIX}${route.path.replaceAll(/:\w+/g, '[^/]+')}$`).test(path));
@@ -89,7 +89,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     throw new ApiError(405, 'method-not-allowed', `${path} does not accept ${method}`);
   });
   app.onError((error, http) => {
-    const problem = problemOf(error, http.env.outgoing.destroyed ? () => {} : onError);
+    const problem = toProblemDetails(error, http.env.outgoing.destroyed ? () => {} : onError);
     if (problem.status === 401) http.header('WWW-Authenticate', 'Bearer');
     if (problem.status === 503) http.header('Retry-After', '1');
     return http.body(JSON.stringify(problem), problem.status as ContentfulStatusCode, {
@@ -99,7 +99,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
   return app;
 }
 
-async function answer(route: Route, http: Http, point: MountPoint, snapshots: Snapshots, options: AppOptions): Promise<Response> {
+async function handleRoute(route: Route, http: Http, point: MountPoint, snapshots: Snapshots, options: AppOptions): Promise<Response> {
   const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role);
   const signal = point.lifetime(http);
   const request: ApiRequest = {
@@ -113,21 +113,21 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
     body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
   };
   const mask = route.role === 'anyone' ? null : maskFor(person, point.context, http.req.param('fleet'));
-  const jsonOf = async (value: unknown): Promise<string> => {
+  const serialize = async (value: unknown): Promise<string> => {
     const json = JSON.stringify(mask === null ? value : await mask(value));
     const wrong = options.checkResponses === true ? violations(withoutExtraFields(route.response), JSON.parse(json)) : [];
     if (wrong.length > 0) throw new Error(`the response of ${route.id} violates its schema: ${wrong.join('; ')}`);
     return json;
   };
   const failure = (error: unknown, ended: AbortSignal): string =>
-    formatEvent('problem', JSON.stringify(problemOf(error, ended.aborted ? () => {} : options.onError)));
+    formatEvent('problem', JSON.stringify(toProblemDetails(error, ended.aborted ? () => {} : options.onError)));
   const stream = (chunks: AsyncIterable<string>): Response =>
-    http.body(streamOf(chunks, ': heartbeat\n\n'), 200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' });
+    http.body(toResponseStream(chunks, ': heartbeat\n\n'), 200, { 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no' });
 
   if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
     const read = async (watched: AbortSignal): Promise<string> => {
       try {
-        return formatEvent('snapshot', await jsonOf(await route.handle({ ...request, signal: watched })));
+        return formatEvent('snapshot', await serialize(await route.handle({ ...request, signal: watched })));
       } catch (error) {
         return failure(error, watched);
       }
@@ -138,12 +138,12 @@ async function answer(route: Route, http: Http, point: MountPoint, snapshots: Sn
   }
   http.status(route.statuses?.[0] ?? 200);
   const result = await route.handle(request);
-  if (route.streams !== true) return http.body(await jsonOf(result), { headers: { 'Content-Type': 'application/json' } });
+  if (route.streams !== true) return http.body(await serialize(result), { headers: { 'Content-Type': 'application/json' } });
   return stream(
     (async function* () {
       try {
         for await (const { event, id, data } of result as AsyncIterable<ServerEvent>)
-          yield formatEvent(event, data === undefined ? data : await jsonOf(data), id);
+          yield formatEvent(event, data === undefined ? data : await serialize(data), id);
       } catch (error) {
         if (!signal.aborted) yield failure(error, signal);
       }
@@ -158,7 +158,7 @@ function withoutExtraFields(schema: object): object {
   );
 }
 
-function lifetimeOf(http: Http, access: Access): AbortSignal {
+function requestLifetime(http: Http, access: Access): AbortSignal {
   const { outgoing } = http.env;
   if (outgoing.destroyed) return AbortSignal.abort();
   const ended = new AbortController();

@@ -37,7 +37,7 @@ export async function readCloudEvents(http: Http): Promise<readonly CloudEvent[]
     name.startsWith('ce-') ? [[name.slice(3), percentDecoded(value)]] : [],
   );
   const event = validated(Event, Object.fromEntries(attributes), 'the event in the ce- headers') as CloudEvent;
-  return [{ ...event, data: dataOf(text, type) }];
+  return [{ ...event, data: parseEventData(text, type) }];
 }
 
 function withData(event: CloudEvent): CloudEvent {
@@ -46,10 +46,10 @@ function withData(event: CloudEvent): CloudEvent {
   const bytes = Buffer.from(encoded, 'base64');
   if (!isUtf8(bytes))
     throw new ApiError(415, 'unsupported-media-type', `the data of the event ${event.id} is neither JSON nor text`);
-  return { ...event, data: dataOf(bytes.toString(), mediaType(datacontenttype ?? 'application/json')) };
+  return { ...event, data: parseEventData(bytes.toString(), mediaType(datacontenttype ?? 'application/json')) };
 }
 
-function dataOf(text: string, type: string): unknown {
+function parseEventData(text: string, type: string): unknown {
   if (type.startsWith('text/')) return text;
   if (text === '') return {};
   if (/[/+]json$/.test(type)) return parseJson(text);

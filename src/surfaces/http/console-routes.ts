@@ -4,25 +4,25 @@
  * (`says`).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { callMesh, type DeskAnswer } from '../../features/mesh/index.ts';
+import { callMesh, type MeshCommandReply } from '../../features/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import { haltScope, haltTarget, orderHalt, withDeployment } from '../../operations/index.ts';
-import { meshPlace, type Outcome, ProblemError } from '../../platform/index.ts';
+import { findProjectRoot, type Outcome, ProblemError } from '../../platform/index.ts';
 import { Type } from '../../core/protocol/index.ts';
 import { readRun } from '../shared/reading.ts';
 import { hideLogins } from '../shared/surface.ts';
 import type { Person } from './person.ts';
 import type { MountPoint } from './app.ts';
 import type { ApiContext } from './context.ts';
-import { streamOf } from './events.ts';
+import { toResponseStream } from './events.ts';
 import { readJson } from './request.ts';
 import { liveMesh } from './routes/mesh.ts';
 
-const LOOK_MS = 500;
+const POLL_MS = 500;
 const LIST_MS = 5000; // listing the runs is slow, because it reads the file of each
 const Act = Type.Object({ args: Type.Array(Type.String()), plan: Type.Optional(Type.Boolean()) });
 
-interface Answer {
+interface CommandReply {
   readonly ok: boolean;
   readonly says: readonly string[];
   readonly next: string;
@@ -30,14 +30,14 @@ interface Answer {
 
 export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint): void {
   const listRuns = cached(LIST_MS, async (): Promise<readonly RunRow[]> => (await (await context.repository())?.list()) ?? []);
-  const look = cached(LOOK_MS / 2, async (run) => `${JSON.stringify(await stateOf(context, await listRuns(''), run))}\n`);
+  const readLine = cached(POLL_MS / 2, async (run) => `${JSON.stringify(await readLiveState(context, await listRuns(''), run))}\n`);
   app.get('/live', async (http) => {
     await admit(http, 'viewer');
     const [run, signal] = [http.req.query('run') ?? '', lifetime(http)];
     async function* lines(): AsyncGenerator<string> {
-      for (; ; await sleep(LOOK_MS, null, { signal })) yield await look(run);
+      for (; ; await sleep(POLL_MS, null, { signal })) yield await readLine(run);
     }
-    return http.body(streamOf(lines(), ' '), 200, { 'Content-Type': 'application/x-ndjson' });
+    return http.body(toResponseStream(lines(), ' '), 200, { 'Content-Type': 'application/x-ndjson' });
   });
   app.post('/act', async (http) => {
     const person = await admit(http, 'operator');
@@ -56,7 +56,7 @@ function cached<T>(ms: number, read: (key: string) => Promise<T>): (key: string)
   };
 }
 
-async function stateOf(context: ApiContext, runs: readonly RunRow[], wanted: string): Promise<object> {
+async function readLiveState(context: ApiContext, runs: readonly RunRow[], wanted: string): Promise<object> {
   const mesh = await liveMesh(context);
   const repository = await context.repository();
   if (repository === null) return { repository: null, mesh, runs: [], run: null, halts: [] };
@@ -70,16 +70,16 @@ async function stateOf(context: ApiContext, runs: readonly RunRow[], wanted: str
 async function act(
   context: ApiContext,
   person: Person,
-  [verb = '', word = '']: readonly string[],
+  [verb = '', argument = '']: readonly string[],
   plan: boolean,
-): Promise<Answer> {
-  const place = meshPlace(context.surface.cwd);
-  if (verb === 'say') return answerOf(await callMesh(place, { verb, text: word, tightens: true }));
-  if (verb === 'heal' || verb === 'freeze') return answerOf(await callMesh(place, { verb, target: word, plan }));
-  if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(word))
+): Promise<CommandReply> {
+  const place = findProjectRoot(context.surface.cwd);
+  if (verb === 'say') return toCommandReply(await callMesh(place, { verb, text: argument, tightens: true }));
+  if (verb === 'heal' || verb === 'freeze') return toCommandReply(await callMesh(place, { verb, target: argument, plan }));
+  if ((verb !== 'halt' && verb !== 'reduce') || !/^(all|run\/\d+)$/.test(argument))
     return { ok: false, says: [`the console does not support "${verb}"`], next: 'skein help' };
   const request = {
-    scope: haltScope(word),
+    scope: haltScope(argument),
     level: verb === 'halt' ? 'HALTED' : 'REDUCING',
     reason: 'by the console',
     key: null,
@@ -90,17 +90,17 @@ async function act(
       haltTarget(request.scope),
       (one) => orderHalt(one, request, person.name),
     );
-    const heard = everybody
+    const acknowledgement = everybody
       ? `acknowledged by every process within ${acknowledgedMs ?? 0} ms`
       : 'not yet acknowledged by every process; see: skein halt --list';
-    return { ok: true, says: [`${word} is ${level}: ${heard}`], next: `skein resume ${id}` };
+    return { ok: true, says: [`${argument} is ${level}: ${acknowledgement}`], next: `skein resume ${id}` };
   } catch (error) {
     if (!(error instanceof ProblemError)) throw error;
     return { ok: false, says: [hideLogins(error.message)], next: error.problem.next };
   }
 }
 
-function answerOf(answer: Outcome<DeskAnswer>): Answer {
+function toCommandReply(answer: Outcome<MeshCommandReply>): CommandReply {
   if (!answer.ok) return { ok: false, says: [answer.problem.what, ...answer.problem.details], next: answer.problem.next };
   const { ok, says, next = '' } = answer.value;
   return { ok, says: says.map(({ text }) => text), next };

@@ -3,10 +3,10 @@ import type { FleetConnection } from '../../features/fleet/index.ts';
 import { type ClusterSettings, Deployments, Resources } from '../../operations/index.ts';
 import type { Fleet } from '../../operations/repo/index.ts';
 import type { Problem } from '../../platform/index.ts';
-import { Calls, parsed } from '../shared/calls.ts';
+import { Calls, parseJsonOrNull } from '../shared/calls.ts';
 import type { Surface } from '../shared/surface.ts';
 import type { Person } from './person.ts';
-import { ApiError, errorOfProblem, unwrap } from './errors.ts';
+import { ApiError, problemToApiError, unwrap } from './errors.ts';
 
 const COMMANDS_MAX = 16;
 const GIT_RETRY_MS = 5_000; // each search for a repository starts git
@@ -82,9 +82,9 @@ export function openContext({
       commands += 1;
       try {
         const text = await calls.start(args, undefined, stdin, { ...env, SKEIN_ON_BEHALF_OF: person.name }).document;
-        const document = parsed(text) as { readonly schema?: string } | null;
+        const document = parseJsonOrNull(text) as { readonly schema?: string } | null;
         if (document === null) throw new Error(`skein ${args[0]} wrote no document: ${text}`);
-        if (document.schema === 'skein.problem.v1') throw errorOfProblem(document as unknown as Problem);
+        if (document.schema === 'skein.problem.v1') throw problemToApiError(document as unknown as Problem);
         return document as T;
       } finally {
         commands -= 1;

@@ -35,14 +35,14 @@ export function notFound(detail: string): ApiError {
 
 const STATUS_OF_KIND: Readonly<Record<Problem['kind'], number>> = { usage: 400, policy: 403, missing: 404, refused: 409 };
 
-export function errorOfProblem(problem: Problem): ApiError {
+export function problemToApiError(problem: Problem): ApiError {
   return new ApiError(STATUS_OF_KIND[problem.kind], problem.kind, problem.what, problem);
 }
 
 /** Returns the outcome's value, or throws its problem as an `ApiError`. */
 export function unwrap<T>(outcome: Outcome<T>): T {
   if (outcome.ok) return outcome.value;
-  throw errorOfProblem(outcome.problem);
+  throw problemToApiError(outcome.problem);
 }
 
 const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
@@ -61,9 +61,9 @@ const STATUS_OF_CODE: ReadonlyMap<string, number> = new Map(
 );
 
 /** The problem details for any error. An unexpected error is passed to `report`, and the client gets a plain 500. */
-export function problemOf(error: unknown, report: (error: unknown) => void): ProblemDetails {
+export function toProblemDetails(error: unknown, report: (error: unknown) => void): ProblemDetails {
   if (error instanceof ApiError) return error.problem;
-  if (error instanceof ProblemError) return errorOfProblem(error.problem).problem;
+  if (error instanceof ProblemError) return problemToApiError(error.problem).problem;
   if (error instanceof SkeinError)
     return new ApiError(STATUS_OF_CODE.get(error.code) ?? (error.retryable ? 503 : 409), error.code, error.message).problem;
   report(error);

@@ -24,7 +24,7 @@ export function formatEvent(event: string | undefined, json: string | undefined,
  * Turns text chunks into a response body. `chunks` must end when its request is aborted. `heartbeat` is sent whenever no chunk
  * has come for `heartbeatMs`.
  */
-export function streamOf(
+export function toResponseStream(
   chunks: AsyncIterable<string>,
   heartbeat: string,
   heartbeatMs = HEARTBEAT_MS,

@@ -12,21 +12,21 @@ import { Type } from '../../core/protocol/index.ts';
 import { typeNamed } from '../shared/contract-names.ts';
 import { ApiError } from './errors.ts';
 
-const ANSWER_MS = 30_000;
+const REQUEST_TIMEOUT_MS = 30_000;
 
-export const InFleet = Type.Object({ fleet: Type.String() });
+export const FleetParams = Type.Object({ fleet: Type.String() });
 export const MessageId = Type.String({
   minLength: 1,
   maxLength: 200,
   description: "A message's own id, or the one that its sender chose",
 });
-export const OfMessage = Type.Object({ ...InFleet.properties, id: MessageId });
+export const MessageParams = Type.Object({ ...FleetParams.properties, id: MessageId });
 export const ContractName = Type.String({ description: 'A type such as shop.event.ticket.v1, or the name in it' });
 export const IDEMPOTENCY = { 'idempotency-key': Type.Optional(Type.String({ minLength: 1 })) };
 export const TRACE = { traceparent: Type.Optional(Type.String()), tracestate: Type.Optional(Type.String()) };
 
 /** The `Idempotency-Key` header. Its draft standard puts the value in quotes and most clients do not, so both are accepted. */
-export function keyOf(headers: { readonly 'idempotency-key'?: string }): string | undefined {
+export function idempotencyKeyHeader(headers: { readonly 'idempotency-key'?: string }): string | undefined {
   return headers['idempotency-key']?.replace(/^"(.+)"$/, '$1');
 }
 
@@ -34,32 +34,32 @@ export function keyOf(headers: { readonly 'idempotency-key'?: string }): string 
  * Sends a request to a fleet with a timeout. A fleet can keep a sender waiting while its queue is full, or its partition has no
  * node.
  */
-export async function ask<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
-  const late = new AbortController();
-  const what = `the fleet ${fleet.fleet.name} has not answered within ${ANSWER_MS / 1000} s; the request may still take effect`;
-  const timer = setTimeout(() => late.abort(new TimeoutError(what)), ANSWER_MS);
+export async function askFleet<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
+  const timeout = new AbortController();
+  const what = `the fleet ${fleet.fleet.name} has not answered within ${REQUEST_TIMEOUT_MS / 1000} s; the request may still take effect`;
+  const timer = setTimeout(() => timeout.abort(new TimeoutError(what)), REQUEST_TIMEOUT_MS);
   try {
-    return await fleet.request<T>(request, AbortSignal.any([signal, late.signal]));
+    return await fleet.request<T>(request, AbortSignal.any([signal, timeout.signal]));
   } finally {
     clearTimeout(timer);
   }
 }
 
 export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAccess {
-  return remoteAccess((request) => ask(fleet, request, signal));
+  return remoteAccess((request) => askFleet(fleet, request, signal));
 }
 
 /** The fleet's methods for observing messages, with the timeout of `askFleet`. */
-export function methodsOf(fleet: FleetConnection, signal: AbortSignal): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
+export function fleetMessageMethods(fleet: FleetConnection, signal: AbortSignal): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
   return messageMethods(accessTo(fleet, signal), () => Promise.reject(new Error('these methods sign nothing')));
 }
 
 const ROLE_NAMES = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
 
 /** Resolves a contract's type or short name among the fleet's inputs, outputs or actions. Throws 422 if it is unknown. */
-export async function typeIn(fleet: FleetConnection, list: keyof typeof ROLE_NAMES, word: string): Promise<string> {
+export async function resolveContractType(fleet: FleetConnection, list: keyof typeof ROLE_NAMES, typeOrName: string): Promise<string> {
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
-    typeNamed(word, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);
+    typeNamed(typeOrName, summary[list] ?? [], `${ROLE_NAMES[list]} of the fleet ${summary.name}`);
   const known = find(fleet.fleet);
   // The nodes of a cluster may have been upgraded since the connection was made.
   const found = known.ok ? known : find(await fleet.request({ op: 'describe' }));
@@ -84,9 +84,9 @@ export async function sendMessage(
   { contract, data, key, ...more }: Sending,
   signal: AbortSignal,
 ): Promise<{ readonly id: string; readonly type: string }> {
-  const type = await typeIn(fleet, 'accepts', contract);
+  const type = await resolveContractType(fleet, 'accepts', contract);
   const request = { op: 'send', type, data: copyJson(data, type), token: randomUUID(), ...more } as const;
-  const { id, conflict } = await ask<Receipt>(fleet, key === undefined ? request : { ...request, key }, signal);
+  const { id, conflict } = await askFleet<Receipt>(fleet, key === undefined ? request : { ...request, key }, signal);
   if (conflict !== true) return { id, type };
   throw new ApiError(
     422,
@@ -97,7 +97,7 @@ export async function sendMessage(
 
 const waiters = new WeakMap<FleetConnection, ResultWaiters>();
 
-export function waitersOf(fleet: FleetConnection): ResultWaiters {
+export function resultWaiters(fleet: FleetConnection): ResultWaiters {
   if (!waiters.has(fleet)) waiters.set(fleet, new ResultWaiters(fleet));
   return waiters.get(fleet)!;
 }

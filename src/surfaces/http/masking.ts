@@ -18,7 +18,7 @@ export function maskFor({ roles }: Person, { deployments }: ApiContext, pathFlee
   return async (response) => {
     const fields = new Map<string, Promise<readonly string[]>>();
     const read = async (fleet: string): Promise<readonly string[]> =>
-      (await (await deployments.of(fleet)).fleet(fleet))?.outline.encrypted ?? [];
+      (await (await deployments.forFleet(fleet)).fleet(fleet))?.outline.encrypted ?? [];
     const hide = async (payload: unknown, fleet: string): Promise<unknown> => {
       if (!fields.has(fleet)) fields.set(fleet, read(fleet));
       const names = await fields.get(fleet)!;

@@ -7,11 +7,11 @@ import { NamedSchemas } from './openapi-schemas.ts';
 
 const LIVE = 'With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.';
 
-export function openApiOf(routes: readonly Route[], version: string): object {
+export function buildOpenApi(routes: readonly Route[], version: string): object {
   const paths: Record<string, Record<string, object>> = {};
   const schemas = new NamedSchemas();
   for (const route of routes)
-    (paths[API_PREFIX + route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[route.method.toLowerCase()] = operationOf(
+    (paths[API_PREFIX + route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[route.method.toLowerCase()] = describeOperation(
       route,
       schemas,
     );
@@ -28,7 +28,7 @@ export function openApiOf(routes: readonly Route[], version: string): object {
   };
 }
 
-function operationOf(
+function describeOperation(
   { id, path, summary, role, params, query, headers, body, consumes, response, ...route }: Route,
   schemas: NamedSchemas,
 ): object {
@@ -48,7 +48,7 @@ function operationOf(
     ...(route.live !== undefined && { description: LIVE }),
     tags: [path.split('/')[1]],
     security: role === 'anyone' ? [] : [{ bearer: [role] }],
-    parameters: [...parametersOf(params, 'path'), ...parametersOf(query, 'query'), ...parametersOf(headers, 'header')],
+    parameters: [...describeParameters(params, 'path'), ...describeParameters(query, 'query'), ...describeParameters(headers, 'header')],
     ...(types.length === 0
       ? {}
       : { requestBody: { required: ((body as TObject | undefined)?.required?.length ?? 0) > 0, content: accepted } }),
@@ -59,7 +59,7 @@ function operationOf(
   };
 }
 
-function parametersOf(fields: TObject | undefined, place: string): object[] {
+function describeParameters(fields: TObject | undefined, place: string): object[] {
   const required: readonly string[] = fields?.required ?? [];
   return Object.entries(fields?.properties ?? {}).map(([name, schema]) => ({
     name,

@@ -1,7 +1,7 @@
 /** Cursor pagination. A cursor is opaque to clients: the JSON of a position, in base64url. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../core/protocol/index.ts';
-import { parsed } from '../shared/calls.ts';
+import { parseJsonOrNull } from '../shared/calls.ts';
 import { ApiError } from './errors.ts';
 import { violations } from './request.ts';
 
@@ -24,7 +24,7 @@ export function encodeCursor(position: unknown): string {
 /** The position in a cursor, or undefined for the first page. Throws 400 if the cursor is invalid. */
 export function decodeCursor<T extends TSchema>(cursor: string | undefined, schema: T): Static<T> | undefined {
   if (cursor === undefined) return undefined;
-  const position = parsed(Buffer.from(cursor, 'base64url').toString());
+  const position = parseJsonOrNull(Buffer.from(cursor, 'base64url').toString());
   if (position !== null && violations(schema, position).length === 0) return position as Static<T>;
   throw new ApiError(400, 'invalid-cursor', 'the cursor is not the "next" of a page of this list');
 }
@@ -36,11 +36,11 @@ const Key = Type.Array(Type.Union([Type.String(), Type.Number()]));
 export function paginate<T>(
   all: readonly T[],
   { cursor, limit = PAGE_SIZE }: { readonly cursor?: string; readonly limit?: number },
-  keyOf: (item: T) => Key,
+  sortKey: (item: T) => Key,
 ): { items: T[]; next: string | null } {
   const after = decodeCursor(cursor, Key);
   const rest = all
-    .map((item) => ({ item, key: keyOf(item) }))
+    .map((item) => ({ item, key: sortKey(item) }))
     .filter(({ key }) => after === undefined || compare(key, after) > 0)
     .toSorted((a, b) => compare(a.key, b.key));
   return {

@@ -2,7 +2,7 @@
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import type { TObject, TSchema } from 'typebox';
-import { messageOf } from '../../core/kernel/index.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { schemaLibrary } from '../../platform/index.ts';
 import { parseExactJson } from '../shared/exact-json.ts';
 import { hint } from '../shared/nearest.ts';
@@ -35,9 +35,9 @@ export function readQuery(http: Http, schema: TObject | undefined): unknown {
     const field = Object.hasOwn(fields, name) ? fields[name]! : null;
     if (field === null)
       throw new ApiError(400, 'invalid-request', `unknown parameter "${name}"${hint(name, Object.keys(fields))}`);
-    if (field.type === 'array') return [name, values.map((text) => converted(field.items, text))];
+    if (field.type === 'array') return [name, values.map((text) => coerce(field.items, text))];
     if (values.length > 1) throw new ApiError(400, 'invalid-request', `the parameter ${name} is given twice`);
-    return [name, converted(field, values[0] ?? '')];
+    return [name, coerce(field, values[0] ?? '')];
   });
   return schema && validated(schema, Object.fromEntries(entries), 'the query');
 }
@@ -47,7 +47,7 @@ export function readFields(schema: TObject | undefined, what: string, read: (nam
   if (schema === undefined) return undefined;
   const entries = Object.entries<Shape>(schema.properties).flatMap(([name, field]) => {
     const text = read(name);
-    return text === undefined ? [] : [[name, converted(field, text)]];
+    return text === undefined ? [] : [[name, coerce(field, text)]];
   });
   return validated(schema, Object.fromEntries(entries), what);
 }
@@ -90,7 +90,7 @@ export function parseJson(text: string): unknown {
   try {
     return parseExactJson(text);
   } catch (error) {
-    throw new ApiError(400, 'invalid-request', `the request body cannot be read as JSON: ${messageOf(error)}`);
+    throw new ApiError(400, 'invalid-request', `the request body cannot be read as JSON: ${errorMessage(error)}`);
   }
 }
 
@@ -104,7 +104,7 @@ interface Shape {
  * Converts text to the number or boolean that the schema asks for. Text that cannot be converted stays text, which validation
  * then reports.
  */
-function converted(shape: Shape | undefined, text: string): unknown {
+function coerce(shape: Shape | undefined, text: string): unknown {
   if (shape?.type === 'integer' || shape?.type === 'number') return /^-?\d{1,15}(\.\d+)?$/.test(text) ? Number(text) : text;
   return shape?.type === 'boolean' && ['true', 'false'].includes(text) ? text === 'true' : text;
 }

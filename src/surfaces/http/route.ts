@@ -49,9 +49,9 @@ interface Operation<P, Q, H, B, R> {
   readonly statuses?: readonly (200 | 201 | 202)[];
 }
 
-type Of<S> = S extends TSchema ? Static<S> : undefined;
+type Inferred<S> = S extends TSchema ? Static<S> : undefined;
 type Frozen<T> = T extends object ? { readonly [K in keyof T]: Frozen<T[K]> } : T;
-type Handler<P, Q, H, B, T> = (request: ApiRequest<Of<P>, Of<Q>, Of<H>, Of<B>>) => T | Promise<T>;
+type Handler<P, Q, H, B, T> = (request: ApiRequest<Inferred<P>, Inferred<Q>, Inferred<H>, Inferred<B>>) => T | Promise<T>;
 type Fields = TObject | undefined;
 
 export interface Route extends Operation<Fields, Fields, Fields, TSchema | undefined, TSchema> {

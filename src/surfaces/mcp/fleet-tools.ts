@@ -1,7 +1,7 @@
 /** The MCP tools for a running fleet: one for each contract that it accepts, and two to follow up on a message. */
 import type { CallToolResult, McpServer, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient, MessageState } from '../../features/fleet/index.ts';
-import { messageOf, sha256Hex, SkeinError } from '../../core/kernel/index.ts';
+import { errorMessage, sha256Hex, SkeinError } from '../../core/kernel/index.ts';
 
 type Sdk = typeof import('@modelcontextprotocol/server');
 
@@ -31,7 +31,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
    * Builds a tool schema that shows clients the contract's schema but does not enforce it. The fleet validates the data, as it
    * does for every other sender.
    */
-  const schemaOf = (make: (inner: unknown) => object, contract: unknown = {}) => {
+  const toolSchema = (make: (inner: unknown) => object, contract: unknown = {}) => {
     const shown = (): Record<string, unknown> => ({ ...make(contract) });
     return {
       '~standard': { ...sdk.fromJsonSchema(make({}))['~standard'], jsonSchema: { input: shown, output: shown } },
@@ -60,15 +60,15 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
         ? {}
         : roles.includes('offer')
           ? resultSchema
-          : { anyOf: [nested(resultSchema, '/anyOf/0'), { type: 'null' }] };
+          : { anyOf: [rebaseSchema(resultSchema, '/anyOf/0'), { type: 'null' }] };
     const takes = (data: unknown): object =>
-      closed({ data: nested(data, '/properties/data'), idempotency_key: KEY, wait_s: WAIT }, 'data');
+      closedObject({ data: rebaseSchema(data, '/properties/data'), idempotency_key: KEY, wait_s: WAIT }, 'data');
     mcp.registerTool(
       toolName(`send_${name}`),
       {
         description: `Sends ${type} to the agents of the fleet ${client.fleet}, and returns its result or state. ${about}`.trim(),
-        inputSchema: schemaOf(takes, schema),
-        outputSchema: schemaOf(stateSchema, result),
+        inputSchema: toolSchema(takes, schema),
+        outputSchema: toolSchema(stateSchema, result),
       },
       (input, context) => answer(send(type, input as Input, context)),
     );
@@ -77,8 +77,8 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
     'get_result',
     {
       description: 'Returns the result or state of a message that was sent to the fleet earlier.',
-      inputSchema: schemaOf(() => closed({ id: ID, wait_s: WAIT }, 'id')),
-      outputSchema: schemaOf(stateSchema),
+      inputSchema: toolSchema(() => closedObject({ id: ID, wait_s: WAIT }, 'id')),
+      outputSchema: toolSchema(stateSchema),
       annotations: { readOnlyHint: true },
     },
     (input, { mcpReq }) => answer(follow((input as Input).id, (input as Input).wait_s ?? WAIT_S, mcpReq.signal, false)),
@@ -87,8 +87,8 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
     'cancel_message',
     {
       description: 'Cancels a message and the work that it has caused, and returns its state. What was done already stays done.',
-      inputSchema: schemaOf(() => closed({ id: ID }, 'id')),
-      outputSchema: schemaOf(stateSchema),
+      inputSchema: toolSchema(() => closedObject({ id: ID }, 'id')),
+      outputSchema: toolSchema(stateSchema),
       annotations: { idempotentHint: true },
     },
     (input, { mcpReq }) => answer(client.cancel((input as Input).id, mcpReq.signal)),
@@ -101,11 +101,11 @@ async function answer(pending: Promise<MessageState>): Promise<CallToolResult> {
     const structuredContent = { ...state, ...(state.state in NEXT ? { next: NEXT[state.state] } : {}) };
     return { content: [{ type: 'text', text: JSON.stringify(structuredContent) }], structuredContent, isError: 'error' in state };
   } catch (error) {
-    return { content: [{ type: 'text', text: messageOf(error) }], isError: true };
+    return { content: [{ type: 'text', text: errorMessage(error) }], isError: true };
   }
 }
 
-function closed(properties: object, required: string): object {
+function closedObject(properties: object, required: string): object {
   return { type: 'object', properties, required: [required], additionalProperties: false };
 }
 
@@ -113,12 +113,12 @@ function stateSchema(result: unknown): object {
   const text = { type: 'string' };
   const state = { ...text, enum: ['pending', 'held', 'completed', 'denied', 'failed', 'cancelled'] };
   const approvals = { type: 'array', items: { type: 'object', properties: { id: text, reason: text } } };
-  const properties = { id: text, state, result: nested(result, '/properties/result'), error: text, approvals, next: text };
+  const properties = { id: text, state, result: rebaseSchema(result, '/properties/result'), error: text, approvals, next: text };
   return { type: 'object', properties, required: ['id', 'state'] };
 }
 
 /** Rewrites the `$ref`s of a schema for embedding at `pointer` inside another schema. */
-function nested(schema: unknown, pointer: string): unknown {
+function rebaseSchema(schema: unknown, pointer: string): unknown {
   return JSON.parse(JSON.stringify(schema), (key, value: unknown) => {
     if (typeof value !== 'string') return value;
     if (key === '$schema') return undefined;

@@ -7,7 +7,7 @@ import type { MessageClient } from '../../features/fleet/index.ts';
 import { serveMemoryTools } from '../../features/run/context/attempt-memory.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
-import { Calls, parsed, tasksOf } from '../shared/calls.ts';
+import { Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';
 import { problemDocument } from '../shared/surface.ts';
 import { registerFleetTools } from './fleet-tools.ts';
 import { RUN_TOOL, type Tool, TOOLS, type ToolContext } from './tools.ts';
@@ -42,7 +42,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
   const calls = new Calls(surface.cwd);
   // `recall` and `learn` run one at a time, because both may open the same memory.
   let last: Promise<unknown> = Promise.resolve();
-  const inTurn = (call: () => Promise<unknown>): Promise<unknown> => (last = last.catch(() => {}).then(call));
+  const serialized = (call: () => Promise<unknown>): Promise<unknown> => (last = last.catch(() => {}).then(call));
   const server = serveStdio(() => {
     const mcp = new McpServer({ name: 'skein', version: surface.versions.skein }, { instructions: INSTRUCTIONS });
     for (const tool of runFlags === null ? TOOLS : [...TOOLS, RUN_TOOL]) {
@@ -56,7 +56,7 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
         (input, context) => {
           const { name, answer: call } = tool;
           if (call === null) return startRun(tool, input, runFlags ?? [], context, calls, env);
-          return answerWith(name === 'recall' || name === 'learn' ? inTurn(() => call(input, options)) : call(input, options));
+          return answerWith(name === 'recall' || name === 'learn' ? serialized(() => call(input, options)) : call(input, options));
         },
       );
     }
@@ -90,7 +90,7 @@ async function answerWith(pending: Promise<unknown>): Promise<CallToolResult> {
     if (!(error instanceof ProblemError)) throw error;
     return problemDocument(error.problem);
   });
-  return resultOf(document, '');
+  return toToolResult(document, '');
 }
 
 /**
@@ -114,30 +114,30 @@ async function startRun(
       () => {},
     );
   };
-  const call = calls.start([tool.name, ...more, ...(tasks.length > 0 ? ['-'] : [])], onLine, tasksOf(tasks), env);
+  const call = calls.start([tool.name, ...more, ...(tasks.length > 0 ? ['-'] : [])], onLine, encodeTasks(tasks), env);
   signal.addEventListener('abort', call.stop, { once: true });
   if (tool !== RUN_TOOL) return answer(await call.document);
   const wait = (input as { readonly wait_s?: number }).wait_s ?? WAIT_S;
-  const over = new Promise<null>((resolve) => setTimeout(resolve, wait * 1000, null).unref());
-  const document = await Promise.race([call.document, over]);
+  const timeout = new Promise<null>((resolve) => setTimeout(resolve, wait * 1000, null).unref());
+  const document = await Promise.race([call.document, timeout]);
   if (document !== null) return answer(document);
   signal.removeEventListener('abort', call.stop);
-  const run = call.run.then((its) => JSON.stringify({ run: its, state: 'running', next: 'call the status tool for this run' }));
+  const run = call.run.then((number) => JSON.stringify({ run: number, state: 'running', next: 'call the status tool for this run' }));
   return answer(await Promise.race([run, call.document])); // a run that fails to start never gets a number
 }
 
 function answer(text: string): CallToolResult {
-  return resultOf(parsed(text), text);
+  return toToolResult(parseJsonOrNull(text), text);
 }
 
 /**
  * Formats a document as a tool result, without indentation, because the client pays for every token. `text` is used if the
  * document is null.
  */
-function resultOf(found: unknown, text: string): CallToolResult {
+function toToolResult(found: unknown, text: string): CallToolResult {
   const document = found as { readonly schema?: string } | null;
   const compact = document === null ? text : JSON.stringify(document);
-  const cut =
+  const clipped =
     compact.length > TEXT_MAX ? `${compact.slice(0, TEXT_MAX)}\n(${compact.length - TEXT_MAX} more characters)` : compact;
-  return { content: [{ type: 'text', text: cut }], isError: document === null || document.schema === 'skein.problem.v1' };
+  return { content: [{ type: 'text', text: clipped }], isError: document === null || document.schema === 'skein.problem.v1' };
 }

@@ -67,8 +67,8 @@ async function findMemories(location: Location): Promise<{ readonly home: string
   return { home, targets: selectMemories(home, null) };
 }
 
-async function meshStatusDocument(location: Location, word: string): Promise<object> {
-  const status = await (await import('../../operations/mesh-status.ts')).meshStatus(location, word);
+async function meshStatusDocument(location: Location, target: string): Promise<object> {
+  const status = await (await import('../../operations/mesh-status.ts')).meshStatus(location, target);
   return 'numbered' in status ? meshDocument('status', status.numbered) : membersDocument(status.fleet, status.members);
 }
 

@@ -45,7 +45,7 @@ declare const window: {
 };
 declare const navigator: { readonly clipboard?: { writeText(text: string): Promise<void> } };
 
-export function comfort(): void {
+export function enhancePage(): void {
   const root = document.documentElement;
   root.classList.add('js');
   const keys = document.querySelector('#keys');
@@ -89,16 +89,16 @@ export function comfort(): void {
     if (button.dataset.do === 'keys') keys?.showModal();
     if (button.dataset.do === 'close') keys?.close();
     if (button.dataset.do !== 'copy') return;
-    const said = (text: string): void => {
+    const showLabel = (text: string): void => {
       button.textContent = text;
       window.setTimeout(() => (button.textContent = 'Copy'), 1500);
     };
     const copied = navigator.clipboard?.writeText(button.previousElementSibling?.textContent ?? '');
-    if (copied === undefined) said('Copy failed');
+    if (copied === undefined) showLabel('Copy failed');
     else
       copied.then(
-        () => said('Copied'),
-        () => said('Copy failed'),
+        () => showLabel('Copied'),
+        () => showLabel('Copy failed'),
       );
   });
   // Expands collapsed sections for printing, in browsers that cannot do that with CSS.

@@ -5,14 +5,14 @@
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../shared/change-notes.ts';
-import { checkStatusText, standingOf } from '../shared/summary-text.ts';
+import { checkStatusText, landedStatusText } from '../shared/summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { plural } from '../shared/terminal.ts';
 import { titleBeside } from '../shared/titles.ts';
-import { type Attempt, DIFF_LINES_MAX, linesOf, type ReportData, type Task, type Verdict, wasRefused, winnerOf } from './data.ts';
+import { type Attempt, DIFF_LINES_MAX, changedLineCount, type ReportData, type Task, type Verdict, wasRefused, landedAttempt } from './data.ts';
 import { type FileDiff, readDiff, type Row, type Side } from './diff.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { inChange, inOutput, type Excerpt } from './rejection-excerpt.ts';
+import { excerptFromChange, excerptFromOutput, type Excerpt } from './rejection-excerpt.ts';
 
 const CHANGES_MAX = 250; // changes shown in full; the table of all tasks has the rest
 const REFUSALS_MAX = 150;
@@ -28,7 +28,7 @@ const EXCERPT_LINES = 8;
 const EXCERPT_CHARS = 1500;
 
 /** What is left of the page's allowance for diffs. Rendering a diff updates it. */
-export interface Room {
+export interface DiffBudget {
   /** The bytes of diff markup that still fit. `open` is the number of diffs that may still start expanded. */
   left: number;
   open: number;
@@ -36,24 +36,24 @@ export interface Room {
   named: number;
 }
 
-export const fullRoom = (): Room => ({ left: DIFF_BYTES_MAX, open: OPEN_MAX, named: 0 });
+export const newDiffBudget = (): DiffBudget => ({ left: DIFF_BYTES_MAX, open: OPEN_MAX, named: 0 });
 
-export function changes(data: ReportData, room: Room): Markup {
+export function changes(data: ReportData, diffBudget: DiffBudget): Markup {
   const landed = data.summary.tasks.filter((task) => task.state === 'landed');
   if (landed.length === 0) return markup`<p class="none">No changes landed.</p>`;
   const shown = landed.slice(0, CHANGES_MAX);
   const more = landed.length - shown.length;
-  return markup`${shown.map((task) => change(task, data, room))}${more > 0 && markup`<p class="none">${plural(more, 'more change')} landed. The table of all tasks lists their commits.</p>`}`;
+  return markup`${shown.map((task) => change(task, data, diffBudget))}${more > 0 && markup`<p class="none">${plural(more, 'more change')} landed. The table of all tasks lists their commits.</p>`}`;
 }
 
-function change(task: Task, data: ReportData, room: Room): Markup {
-  const winner = winnerOf(task);
+function change(task: Task, data: ReportData, diffBudget: DiffBudget): Markup {
+  const winner = landedAttempt(task);
   const files = winner?.files ?? [];
   const added = files.reduce((sum, file) => sum + file.added, 0);
   const removed = files.reduce((sum, file) => sum + file.removed, 0);
   const tries = task.attempts.length > 1 ? `, ${plural(task.attempts.length, 'attempt')}` : '';
   const batched = task.checkedAs !== undefined && task.checkedAs !== task.commit;
-  const closed = recordOf(data.view, task.id, winner)?.vet?.closed ?? [];
+  const closed = findAttemptRecord(data.view, task.id, winner)?.vet?.closed ?? [];
   const rivals = task.attempts.filter((attempt) => attempt.outcome === 'outscored').map((attempt) => attempt.agent);
   return markup`<article id="${anchor(data, task)}" data-kind="change" tabindex="-1">
     <div class="ahead">${title(task)}<span class="mono dim">${(task.commit ?? '').slice(0, 9)}</span></div>
@@ -62,7 +62,7 @@ function change(task: Task, data: ReportData, room: Room): Markup {
       −${removed}${winner?.durationMs != null && `, ${formatDuration(winner.durationMs)}`}${rivals.length > 0 && `, scored higher than ${short([...new Set(rivals)].join(', '), 120)}`}
     </p>
     ${verdicts(task.verdicts)}${batched && markup`<p class="meta">Not checked on its own: these results are for commit ${task.checkedAs!.slice(0, 9)}, which landed in the same batch.</p>`}
-    <p class="meta">${short(standingOf(task), 600)}</p>${reasonsOf(task.accepted)}${notesOf(task)}${flakyOf(task)}${activityOf(task, winner, data)}${
+    <p class="meta">${short(landedStatusText(task), 600)}</p>${renderReasons(task.accepted)}${renderNotes(task)}${renderFlakyChecks(task)}${renderActivity(task, winner, data)}${
       closed.length > 0 &&
       markup`<details>
         <summary>Fixes ${plural(closed.length, 'item')}</summary>
@@ -70,12 +70,12 @@ function change(task: Task, data: ReportData, room: Room): Markup {
           ${closed.slice(0, CLOSED_SHOWN).map((item) => markup`${short(item, 300)}<br />`)}${closed.length > CLOSED_SHOWN && `and ${closed.length - CLOSED_SHOWN} more`}
         </p>
       </details>`
-    }${diffOf(task.commit, winner, data, room)}
+    }${renderDiff(task.commit, winner, data, diffBudget)}
   </article>`;
 }
 
 /** The changes that await review, each with its reasons, its diff and the commands that approve or reject it. */
-export function heldChanges(data: ReportData, room: Room): Markup | null {
+export function heldChanges(data: ReportData, diffBudget: DiffBudget): Markup | null {
   const { run, tasks } = data.summary;
   const held = tasks.filter(({ state }) => state === 'held');
   if (held.length === 0) return null;
@@ -84,28 +84,28 @@ export function heldChanges(data: ReportData, room: Room): Markup | null {
     const which = `${run} ${shellWord(task.id)} --change ${attempt.change!.slice(0, 12)}`;
     return markup`<article data-kind="change" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">needs review</span></div>
-${reasonsOf(task.needsReview)}${notesOf(task)}${verdicts(task.verdicts)}${flakyOf(task)}${activityOf(task, attempt, data)}${diffOf(attempt.change, attempt, data, room)}
+${renderReasons(task.needsReview)}${renderNotes(task)}${verdicts(task.verdicts)}${renderFlakyChecks(task)}${renderActivity(task, attempt, data)}${renderDiff(attempt.change, attempt, data, diffBudget)}
 ${command(`skein approve ${which}`)}${command(`skein reject ${which} -m REASON`)}</article>`;
   });
   return markup`<section id="review"><h2>Needs review <small>${plural(held.length, 'change')}</small></h2>${articles}</section>`;
 }
 
-function reasonsOf(reasons: Task['needsReview'] = []): Markup {
+function renderReasons(reasons: Task['needsReview'] = []): Markup {
   return markup`${reasons.map(({ kind, detail }) => markup`<p class="meta"><span class="rule">${kind}</span> <b>${short(detail, 500)}</b></p>`)}`;
 }
 
-function notesOf(task: Task): Markup {
+function renderNotes(task: Task): Markup {
   return markup`${changeNotes(task, task.needsReview ?? task.accepted).map((note) => markup`<p class="meta">${short(note, 1000)}</p>`)}`;
 }
 
-function flakyOf({ flaky }: Task): Markup | null {
+function renderFlakyChecks({ flaky }: Task): Markup | null {
   return flaky === undefined
     ? null
     : markup`<p class="meta">Flaky (failed, then passed on a retry): ${short(flaky.join(', '), 1000)}</p>`;
 }
 
 /** The agent's last steps and last message, and where the whole transcript is. */
-function activityOf(task: Task, attempt: Attempt | null, { summary, activity }: ReportData): Markup | null {
+function renderActivity(task: Task, attempt: Attempt | null, { summary, activity }: ReportData): Markup | null {
   if (attempt === null) return null;
   const events = activity?.(task.id, attempt.fence) ?? [];
   const steps = events.filter(({ type }) => STEP_TYPES.has(type)).slice(-STEPS_SHOWN);
@@ -121,46 +121,46 @@ function activityOf(task: Task, attempt: Attempt | null, { summary, activity }: 
   return markup`${message}<details><summary>Agent's last steps${denials > 0 && ` (${plural(denials, 'denied tool call')})`}</summary>${lines.length > 0 && markup`<pre class="diag plain">${lines.join('\n')}</pre>`}${command(`skein logs ${summary.run} ${shellWord(task.id)}`)}</details>`;
 }
 
-function diffOf(commit: string | null, attempt: Attempt | null, data: ReportData, room: Room): Markup | null {
+function renderDiff(commit: string | null, attempt: Attempt | null, data: ReportData, diffBudget: DiffBudget): Markup | null {
   if (commit === null || attempt === null) return null;
-  const instead = (why: string): Markup => {
-    room.named += 1;
+  const showCommandInstead = (why: string): Markup => {
+    diffBudget.named += 1;
     return markup`<p class="meta">${why}:</p>
       ${command(`git show ${commit.slice(0, 12)}`)}`;
   };
-  if (linesOf(attempt) > DIFF_LINES_MAX) return instead(`The change has ${linesOf(attempt)} lines, too many to show here`);
+  if (changedLineCount(attempt) > DIFF_LINES_MAX) return showCommandInstead(`The change has ${changedLineCount(attempt)} lines, too many to show here`);
   const text = data.evidence.diffs.get(commit);
-  if (text === undefined) return instead('The diff could not be read');
+  if (text === undefined) return showCommandInstead('The diff could not be read');
   const files = readDiff(text);
-  if (files.some(({ status }) => status === 'unreadable')) return instead('The diff could not be read');
-  const drawn = markup`${files.map(fileOf)}`;
+  if (files.some(({ status }) => status === 'unreadable')) return showCommandInstead('The diff could not be read');
+  const drawn = markup`${files.map(renderFile)}`;
   const size = Buffer.byteLength(String(drawn));
-  if (size > room.left) return instead('The report reached its size limit for diffs');
-  room.left -= size;
+  if (size > diffBudget.left) return showCommandInstead('The report reached its size limit for diffs');
+  diffBudget.left -= size;
   const lines = files.reduce((sum, file) => sum + file.added + file.removed, 0);
-  const open = room.open > 0 && lines <= OPEN_LINES_MAX;
-  if (open) room.open -= 1;
+  const open = diffBudget.open > 0 && lines <= OPEN_LINES_MAX;
+  if (open) diffBudget.open -= 1;
   return markup`<details${open && markup` open`}><summary>Diff</summary>${drawn}</details>`;
 }
 
-function fileOf(file: FileDiff): Markup {
+function renderFile(file: FileDiff): Markup {
   const what = file.status === 'modified' ? '' : file.status === 'moved' ? `moved from ${file.from}` : file.status;
   return markup`<div class="file"><h4><span>${short(file.path, 300)}</span><small>${what !== '' && `${short(what, 200)} `}+${file.added} −${file.removed}</small></h4>${file.hunks.map(
     ({ head, rows }, i) =>
-      markup`${(i > 0 || head !== '') && markup`<div class="gap">⋯ ${short(head, 160)}</div>`}${rows.map(rowOf)}`,
+      markup`${(i > 0 || head !== '') && markup`<div class="gap">⋯ ${short(head, 160)}</div>`}${rows.map(renderRow)}`,
   )}${file.status === 'binary' && markup`<div class="gap">binary, not shown</div>`}</div>\n`;
 }
 
 /** Renders one diff row. Whitespace is preserved in lines, so the template must have none between its tags. */
-function rowOf({ before, after, same }: Row): Markup {
+function renderRow({ before, after, same }: Row): Markup {
   if (same && before !== null && after !== null)
-    return markup`<div class="r"><span aria-hidden="true" data-n="${before.number}">${textOf(before)}</span><span data-n="${after.number}">${textOf(after)}</span></div>`;
-  const old = before === null ? markup`<i></i>` : markup`<del data-n="${before.number}">${textOf(before)}</del>`;
-  const now = after === null ? markup`<i></i>` : markup`<ins data-n="${after.number}">${textOf(after)}</ins>`;
+    return markup`<div class="r"><span aria-hidden="true" data-n="${before.number}">${renderLineText(before)}</span><span data-n="${after.number}">${renderLineText(after)}</span></div>`;
+  const old = before === null ? markup`<i></i>` : markup`<del data-n="${before.number}">${renderLineText(before)}</del>`;
+  const now = after === null ? markup`<i></i>` : markup`<ins data-n="${after.number}">${renderLineText(after)}</ins>`;
   return markup`<div class="r">${old}${now}</div>`;
 }
 
-function textOf(side: Side): Markup {
+function renderLineText(side: Side): Markup {
   return markup`${side.parts.map((part) => (part.differs ? markup`<b>${short(part.text, LINE_CHARS_MAX)}</b>` : short(part.text, LINE_CHARS_MAX)))}`;
 }
 
@@ -170,7 +170,7 @@ interface Refusal {
   readonly attempts: readonly Attempt[];
 }
 
-export function refusals(data: ReportData, room: Room): Markup {
+export function refusals(data: ReportData, diffBudget: DiffBudget): Markup {
   const all = data.summary.tasks.flatMap((task) => {
     const alike = new Map<string, Attempt[]>();
     for (const attempt of task.attempts.filter(wasRefused)) {
@@ -182,36 +182,36 @@ export function refusals(data: ReportData, room: Room): Markup {
   if (all.length === 0) return markup`<p class="none">No attempts were rejected.</p>`;
   const shown = all.slice(0, REFUSALS_MAX);
   const more = all.length - shown.length;
-  return markup`${shown.map((each) => refusal(each, data, room))}${more > 0 && markup`<p class="none">${plural(more, 'more rejection')}: see <code>skein runs show ${data.summary.run} --json</code>.</p>`}`;
+  return markup`${shown.map((each) => refusal(each, data, diffBudget))}${more > 0 && markup`<p class="none">${plural(more, 'more rejection')}: see <code>skein runs show ${data.summary.run} --json</code>.</p>`}`;
 }
 
-function refusal({ task, attempts }: Refusal, data: ReportData, room: Room): Markup {
+function refusal({ task, attempts }: Refusal, data: ReportData, diffBudget: DiffBudget): Markup {
   const attempt = attempts.at(-1)!;
-  const files = filesOf(attempt.change, data);
-  const failure = recordOf(data.view, task.id, attempt)?.failure ?? attempt.failure;
-  const whose = attempts.map((each) => markup`attempt ${task.attempts.indexOf(each) + 1} by <b>${short(each.agent, 80)}</b>`);
+  const files = parseCommitDiff(attempt.change, data);
+  const failure = findAttemptRecord(data.view, task.id, attempt)?.failure ?? attempt.failure;
+  const attemptLabels = attempts.map((each) => markup`attempt ${task.attempts.indexOf(each) + 1} by <b>${short(each.agent, 80)}</b>`);
   const later = task.state === 'landed' ? markup`<a href="#${anchor(data, task)}">landed later</a>` : `the task is ${task.state}`;
   const first = attempt.violations.slice(0, VIOLATIONS_SHOWN);
   const seen = new Set<string>();
   const reasons = first.map(({ rule, detail }) => {
-    const found = inChange(detail, files);
+    const found = excerptFromChange(detail, files);
     const fresh = found !== null && !seen.has(found.at);
     if (found !== null) seen.add(found.at);
     return markup`<p class="meta"><span class="rule">${rule}</span> <b>${short(detail, 400)}</b></p>${fresh && evidence(found)}`;
   });
   const details = attempt.violations.map((violation) => violation.detail);
-  const printed = seen.size > 0 ? null : inOutput(details, failure);
+  const printed = seen.size > 0 ? null : excerptFromOutput(details, failure);
   const excerpt = short(failure.trim().split('\n').slice(0, EXCERPT_LINES).join('\n'), EXCERPT_CHARS);
   const none = attempt.outcome === 'agent-failed' ? 'The agent failed without making a change.' : 'No reason was recorded.';
   const more = attempt.violations.length - first.length;
   return markup`<article data-kind="refusal" tabindex="-1">
 <div class="ahead">${title(task)}<span class="open">rejected</span></div>
-<p class="meta">${whose.map((each, i) => markup`${i > 0 && ', '}${each}`)}; ${later}</p>
-${first.length > 0 ? reasons : markup`<p class="meta">${none}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${printed !== null && evidence(printed)}${activityOf(task, attempt, data)}${attempt === task.attempts.at(-1) && task.next !== undefined && markup`<p class="meta">Next: ${short(task.next, 500)}</p>`}
-${seen.size === 0 && first.length > 0 ? diffOf(attempt.change, attempt, data, room) : attempt.change !== null && markup`<details><summary>Diff</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
+<p class="meta">${attemptLabels.map((each, i) => markup`${i > 0 && ', '}${each}`)}; ${later}</p>
+${first.length > 0 ? reasons : markup`<p class="meta">${none}</p>${excerpt !== '' && markup`<pre class="diag">${excerpt}</pre>`}`}${more > 0 && markup`<p class="meta">and ${more} more</p>`}${printed !== null && evidence(printed)}${renderActivity(task, attempt, data)}${attempt === task.attempts.at(-1) && task.next !== undefined && markup`<p class="meta">Next: ${short(task.next, 500)}</p>`}
+${seen.size === 0 && first.length > 0 ? renderDiff(attempt.change, attempt, data, diffBudget) : attempt.change !== null && markup`<details><summary>Diff</summary>${command(`git show ${attempt.change.slice(0, 12)}`)}</details>`}</article>`;
 }
 
-function filesOf(commit: string | null, data: ReportData): readonly FileDiff[] {
+function parseCommitDiff(commit: string | null, data: ReportData): readonly FileDiff[] {
   const text = commit === null ? undefined : data.evidence.diffs.get(commit);
   return text === undefined ? [] : readDiff(text);
 }
@@ -226,12 +226,12 @@ export function verdicts(list: readonly Verdict[]): Markup | null {
     ${list.map((verdict) => {
       const bad = verdict.status === 'red' || verdict.status === 'timed-out';
       const kind = verdict.status === 'green' ? '' : bad ? 'bad' : 'unsure';
-      return markup`<li class="${kind}">${short(verdict.check, 80)} <span class="dim">${said(verdict)}</span></li>`;
+      return markup`<li class="${kind}">${short(verdict.check, 80)} <span class="dim">${formatCheckResult(verdict)}</span></li>`;
     })}
   </ul>`;
 }
 
-export function said(verdict: Verdict): string {
+export function formatCheckResult(verdict: Verdict): string {
   const counts = [
     verdict.passed > 0 ? `${verdict.passed} passed` : '',
     verdict.failed > 0 ? `${verdict.failed} failed` : '',
@@ -260,7 +260,7 @@ function title(task: Task): Markup {
     : markup`<h3><code>${short(task.id, 60)}</code>${short(beside, 300)}</h3>`;
 }
 
-function recordOf(
+function findAttemptRecord(
   view: RunView,
   task: string,
   attempt: Attempt | null,

@@ -23,12 +23,12 @@ const COMMITS_MAX = 1500; // landed and rejected together; a page of 3 MB fits f
 /** Commits whose diffs the page shows, first those that landed. */
 export function commitsToShow(summary: RunSummary): string[] {
   const landed = summary.tasks.flatMap((task) => {
-    const winner = winnerOf(task);
-    return task.commit !== null && winner !== null && linesOf(winner) <= DIFF_LINES_MAX ? [task.commit] : [];
+    const winner = landedAttempt(task);
+    return task.commit !== null && winner !== null && changedLineCount(winner) <= DIFF_LINES_MAX ? [task.commit] : [];
   });
   const refused = summary.tasks.flatMap((task) =>
     task.attempts.flatMap((attempt) =>
-      attempt.change !== null && (wasRefused(attempt) || attempt.outcome === 'held') && linesOf(attempt) <= DIFF_LINES_MAX
+      attempt.change !== null && (wasRefused(attempt) || attempt.outcome === 'held') && changedLineCount(attempt) <= DIFF_LINES_MAX
         ? [attempt.change]
         : [],
     ),
@@ -36,7 +36,7 @@ export function commitsToShow(summary: RunSummary): string[] {
   return [...landed, ...refused].slice(0, COMMITS_MAX);
 }
 
-export function winnerOf(task: Task): Attempt | null {
+export function landedAttempt(task: Task): Attempt | null {
   return task.attempts.findLast((attempt) => attempt.outcome === 'landed') ?? null;
 }
 
@@ -44,6 +44,6 @@ export function wasRefused(attempt: Attempt): boolean {
   return attempt.outcome === 'refused' || attempt.outcome === 'agent-failed';
 }
 
-export function linesOf(attempt: Attempt): number {
+export function changedLineCount(attempt: Attempt): number {
   return attempt.files.reduce((sum, file) => sum + file.added + file.removed, 0);
 }

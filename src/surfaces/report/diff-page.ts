@@ -1,6 +1,6 @@
 /** One page of a file's patch as side-by-side rows. Only that page is aligned, so a large file costs little more than a small one. */
 import { WINDOW_LINES } from './diff-pairs.ts';
-import { type FileDiff, type Row, rowsOf } from './diff.ts';
+import { type FileDiff, type Row, hunkRows } from './diff.ts';
 
 const PAGE_LINES = 500;
 const PAGE_CHARS = 256 * 1024;
@@ -29,7 +29,7 @@ export function diffPage(
   const next = { ...from };
   let [count, chars] = [0, 0];
   for (const hunk of hunksFrom(patch, from))
-    for (const [i, row] of rowsOf(hunk).entries()) {
+    for (const [i, row] of hunkRows(hunk).entries()) {
       if (count >= PAGE_LINES || chars >= PAGE_CHARS) return { hunks, next };
       if (i === 0) hunks.push({ head: hunk.head, rows: [] });
       hunks.at(-1)!.rows.push(row);

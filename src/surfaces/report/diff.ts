@@ -27,7 +27,7 @@ export function readDiff(text: string): FileDiff[] {
 
 function readFile(section: string): FileDiff {
   const lines = section.split('\n');
-  const patch = parsed(`${FILE_HEADER.trimStart()}${section}\n`);
+  const patch = tryParsePatch(`${FILE_HEADER.trimStart()}${section}\n`);
   if (patch === undefined) return { path: lines[0]!, from: null, status: 'unreadable', hunks: [], added: 0, removed: 0 };
   // The parser drops the name of the enclosing function, which follows the line numbers of a hunk.
   const heads = lines.filter((line) => line.startsWith('@@ ')).map((line) => line.slice(line.indexOf('@@', 2) + 2).trim());
@@ -36,14 +36,14 @@ function readFile(section: string): FileDiff {
   return {
     path: patch.isDelete === true ? before : (patch.newFileName ?? '').replace(/^b\//, ''),
     from: patch.isRename === true ? before : null,
-    status: statusOf(patch),
-    hunks: patch.hunks.map((hunk, index) => ({ head: heads[index] ?? '', rows: rowsOf(hunk) })),
+    status: fileStatus(patch),
+    hunks: patch.hunks.map((hunk, index) => ({ head: heads[index] ?? '', rows: hunkRows(hunk) })),
     added: count('+'),
     removed: count('-'),
   };
 }
 
-function parsed(section: string): StructuredPatch | undefined {
+function tryParsePatch(section: string): StructuredPatch | undefined {
   try {
     return parsePatch(section)[0];
   } catch {
@@ -51,14 +51,14 @@ function parsed(section: string): StructuredPatch | undefined {
   }
 }
 
-function statusOf({ isBinary, isRename, isCreate, isDelete }: StructuredPatch): FileDiff['status'] {
+function fileStatus({ isBinary, isRename, isCreate, isDelete }: StructuredPatch): FileDiff['status'] {
   if (isBinary === true) return 'binary';
   if (isRename === true) return 'moved';
   if (isCreate === true) return 'added';
   return isDelete === true ? 'deleted' : 'modified';
 }
 
-export function rowsOf({ oldStart, newStart, lines }: Pick<StructuredPatchHunk, 'oldStart' | 'newStart' | 'lines'>): Row[] {
+export function hunkRows({ oldStart, newStart, lines }: Pick<StructuredPatchHunk, 'oldStart' | 'newStart' | 'lines'>): Row[] {
   const rows: Row[] = [];
   let [oldAt, newAt] = [oldStart, newStart];
   let removed: Line[] = [];

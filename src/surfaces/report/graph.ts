@@ -2,7 +2,7 @@
  * Draws the dependency graph of a run's tasks as SVG. A task's column is the length of its longest dependency chain, and the
  * critical path is highlighted.
  */
-import { dagOfNeeds, layered } from '../../core/structures/index.ts';
+import { buildDependencyDag, layered } from '../../core/structures/index.ts';
 import { type Markup, markup, short } from './markup.ts';
 
 export interface GraphNode {
@@ -21,7 +21,7 @@ const CELL = { width: 9, height: 9, across: 26, down: 3, chars: 0 };
 /** Returns null if no task depends on another. `critical` has the ids of the tasks on the critical path. */
 export function graph(nodes: readonly GraphNode[], critical: readonly string[]): Markup | null {
   const known = new Set(nodes.map((node) => node.id));
-  const built = dagOfNeeds(nodes.map(({ id, needs }) => ({ id, needs: needs.filter((need) => known.has(need)) })));
+  const built = buildDependencyDag(nodes.map(({ id, needs }) => ({ id, needs: needs.filter((need) => known.has(need)) })));
   if (!built.ok || built.dag.edges === 0) return null;
   const { dag } = built;
   const { layer, row, rows, layers, sizes } = layered(dag);

@@ -18,7 +18,7 @@ export class Markup {
 
   static of(strings: TemplateStringsArray, values: readonly Value[]): Markup {
     let text = strings[0]!;
-    for (let i = 0; i < values.length; i++) text += put(values[i]!) + strings[i + 1]!;
+    for (let i = 0; i < values.length; i++) text += renderValue(values[i]!) + strings[i + 1]!;
     return new Markup(text);
   }
 }
@@ -30,11 +30,11 @@ export function markup(strings: TemplateStringsArray, ...values: readonly Value[
   return Markup.of(strings, values);
 }
 
-function put(value: Value): string {
+function renderValue(value: Value): string {
   if (value === null || value === false) return '';
   if (typeof value === 'string') return escape(value);
   if (typeof value === 'number' || value instanceof Markup) return String(value);
-  return value.map(put).join('');
+  return value.map(renderValue).join('');
 }
 
 const ENTITIES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;', "'": '&#39;' };
@@ -42,11 +42,11 @@ const HIDDEN_MAX = 400; // each code point takes eight characters, so a binary f
 
 function escape(text: string): string {
   const plain = text.replaceAll(/[&<>"']/g, (char) => ENTITIES[char]!);
-  let named = 0;
+  let shownCount = 0;
   return plain.replaceAll(INVISIBLE, (char) => {
     if (char === '\u00a0') return char; // the report itself puts a no-break space between a number and its unit
-    named += 1;
-    if (named > HIDDEN_MAX) return '\u{fffd}';
+    shownCount += 1;
+    if (shownCount > HIDDEN_MAX) return '\u{fffd}';
     return char === '\u001b' ? '\u241b' : `\u27e8${char.codePointAt(0)!.toString(16).padStart(4, '0')}\u27e9`;
   });
 }
@@ -54,6 +54,6 @@ function escape(text: string): string {
 /** Truncates text to `max` characters with an ellipsis, without splitting a surrogate pair. */
 export function short(text: string, max: number): string {
   if (text.length <= max) return text;
-  const cut = text.slice(0, max - 1);
-  return `${/[\ud800-\udbff]$/.test(cut) ? cut.slice(0, -1) : cut}\u2026`;
+  const head = text.slice(0, max - 1);
+  return `${/[\ud800-\udbff]$/.test(head) ? head.slice(0, -1) : head}\u2026`;
 }

@@ -14,7 +14,7 @@ import {
   type OperationPicture,
 } from '../../features/mesh/index.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
-import { comfort } from './browser.ts';
+import { enhancePage } from './browser.ts';
 import { meshMap } from './mesh-map.ts';
 import { type Markup, markup, short } from './markup.ts';
 import { STYLE } from './style.ts';
@@ -37,23 +37,23 @@ const MESH_STYLE = `
 .story{list-style:none;padding:0;margin-top:14px;display:grid;gap:14px}.story li{display:grid;grid-template-columns:64px minmax(0,1fr);gap:2px 14px}.story time{color:var(--ink3);font-size:12px;padding-top:1px}.story code{color:var(--ink);overflow-wrap:anywhere}.story p{color:var(--ink2);grid-column:2;margin:0}.story p.bad{color:var(--open-ink)}
 @media (max-width:760px){.story li{grid-template-columns:minmax(0,1fr)}.story p{grid-column:1}}
 `;
-const SCRIPT = `(${comfort.toString()})();`;
-const hashOf = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
+const SCRIPT = `(${enhancePage.toString()})();`;
+const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
 const ALL_STYLE = STYLE + MESH_STYLE;
 
 const count = (value: number): string => String(Math.round(value)).replaceAll(/\B(?=(\d{3})+$)/g, ',');
 /** Formats a percentage, rounded down so that it shows 100 only if nothing is missing. */
 const percent = (part: number, of: number): string =>
   of === 0 ? '0' : part === of ? '100' : (Math.floor((10_000 * part) / of) / 100).toFixed(2);
-const clockOf = (at: number): string => new Date(at).toISOString().slice(11, 19);
+const formatTimeOfDay = (at: number): string => new Date(at).toISOString().slice(11, 19);
 
 export function meshPage(data: MeshReport): string {
   const { status, moments, operations, story, kpis } = data;
   // The page features the first `sync` that was sent to most agents, in preference to a measurement. Its charts show times
   // relative to T, so operations without a target time are left out.
   const timed = operations.filter((operation) => operation.timed !== false);
-  const told = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
-  const main = told[0] ?? timed[0] ?? null;
+  const broadcasts = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
+  const main = broadcasts[0] ?? timed[0] ?? null;
   // Show the worst snapshot and the last one. The others are collapsed.
   const worst = moments.toSorted((a, b) => b.counts[LOST]! - a.counts[LOST]!)[0]!;
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
@@ -73,26 +73,26 @@ export function meshPage(data: MeshReport): string {
     <main id="top" tabindex="-1">
       <span class="pill ${status.mode === 'FULL' ? 'ready' : 'open'}"><i></i>${status.mode}</span>
       <h1>${headline}.</h1>
-      ${main !== null && markup`<p class="lede">${lede(main, invited, data)}</p>`}
+      ${main !== null && markup`<p class="lede">${leadParagraph(main, invited, data)}</p>`}
       <p class="whose">${new Date(data.at).toISOString().slice(0, 16).replace('T', ' ')} UTC, on one machine in ${data.hosts} host threads, load ${data.load.toFixed(1)}. ${workText(data.work)}</p>
       ${main !== null && facts(main, invited, data)}
       ${status.escalated !== null && markup`<section id="escalated"><h2>Escalated <small>conflicts that no rule resolved in time</small></h2>${escalatedText(status, data.at).map((text) => markup`<p>${short(text, 300)}</p>`)}</section>`}
       ${
         main !== null &&
         markup`<div class="strips">
-        <section id="formation"><h2>Dispatch <small>when each class received the update, so that all are ready at the target time T</small></h2>${formation(main)}</section>
+        <section id="formation"><h2>Dispatch <small>when each class received the update, so that all are ready at the target time T</small></h2>${dispatchChart(main)}</section>
         <section id="arrival"><h2>Arrival <small>when each agent committed, on its own clock</small></h2>${arrival(main, invited, data.load)}</section>
       </div>`
       }
       <section id="map">
         <h2>Map <small>one cell per agent, grouped into clusters and ten by ten sectors</small></h2>
         <ul class="legend">${AGENT_STATES.map((name) => markup`<li><i class="sw ${name}"></i>${name === 'person' ? 'human (approves in advance)' : name}</li>`)}</ul>
-        <div class="moments">${shown.map((moment) => mapOf(moment, moment === moments.at(-1)))}</div>
-        ${folded.length > 0 && markup`<details><summary>${folded.length} more snapshots</summary><div class="moments">${folded.map((moment) => mapOf(moment, false))}</div></details>`}
+        <div class="moments">${shown.map((moment) => renderMap(moment, moment === moments.at(-1)))}</div>
+        ${folded.length > 0 && markup`<details><summary>${folded.length} more snapshots</summary><div class="moments">${folded.map((moment) => renderMap(moment, false))}</div></details>`}
       </section>
       <section id="calibration"><h2>Calibration <small>a 90 % latency prediction should hold in 90 % of cases</small></h2>${calibration(data.calibration)}</section>
       <section id="story"><h2>Commands <small>sent to the mesh, with its replies</small></h2>
-        <ol class="story">${story.map((said) => markup`<li><time>${clockOf(said.at)}</time><code>${short(said.command, 300)}</code>${said.says.slice(0, 12).map((text) => markup`<p class="${said.ok ? '' : 'bad'}">${short(text, 300)}</p>`)}</li>`)}</ol>
+        <ol class="story">${story.map((entry) => markup`<li><time>${formatTimeOfDay(entry.at)}</time><code>${short(entry.command, 300)}</code>${entry.says.slice(0, 12).map((text) => markup`<p class="${entry.ok ? '' : 'bad'}">${short(text, 300)}</p>`)}</li>`)}</ol>
       </section>
       <section id="kpis"><h2>Metrics <small>from ${count(kpis.operations)} ledger entries, one per operation</small></h2>
         <div class="scroll"><table><thead><tr><th>Metric</th><th class="n">Measured</th><th>Target</th></tr></thead>
@@ -100,7 +100,7 @@ export function meshPage(data: MeshReport): string {
       </section>
       <footer><p>All figures were measured on the running mesh. Latencies depend on the machine's load average, which was ${data.load.toFixed(1)}.</p></footer>
     </main>`;
-  const policy = `default-src 'none'; style-src ${hashOf(ALL_STYLE)}; script-src ${hashOf(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
+  const policy = `default-src 'none'; style-src ${cspHash(ALL_STYLE)}; script-src ${cspHash(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${policy}"><meta name="viewport" content="width=device-width, initial-scale=1"><meta name="color-scheme" content="light dark"><meta name="referrer" content="no-referrer"><title>${String(markup`${headline}`)} · Skein</title><link rel="icon" href="data:,"><style>${ALL_STYLE}</style></head>
 <body>${String(body)}<script>${SCRIPT}</script></body></html>
@@ -114,7 +114,7 @@ function workText(work: string): string {
     : `Agents ran ${short(work.split('/').at(-1) ?? work, 60)}.`;
 }
 
-function lede(main: OperationPicture, invited: number, { status }: MeshReport): Markup {
+function leadParagraph(main: OperationPicture, invited: number, { status }: MeshReport): Markup {
   const people = status.agents - invited;
   return markup`Of ${count(invited)} participating agents, <b>${percent(main.inWindow, invited)} %</b> committed within ${main.windowMs} ms of the target time T.
     The update was sent ${formatDuration(main.target - main.at)} before T${main.verb === 'sync' && ' to all of them; the faster ones waited'}.${main.conflicts > 0 && ` ${count(main.conflicts)} reported a conflict.`}${people > 0 && ` ${count(people)} human or offline agents did not take part.`}`;
@@ -134,25 +134,25 @@ function facts(main: OperationPicture, invited: number, { kpis, status }: MeshRe
   </dl>`;
 }
 
-function mapOf(moment: Moment, isNow: boolean): Markup {
+function renderMap(moment: Moment, isNow: boolean): Markup {
   const { width, height, light, dark, sectors } = meshMap(moment);
-  const said = moment.counts
+  const summary = moment.counts
     .flatMap((number, state) => (number === 0 ? [] : [`${count(number)} ${AGENT_STATES[state]}`]))
     .join(', ');
   const box = ({ left, top, width: w, height: h, counts }: (typeof sectors)[number], sector: number): Markup => {
-    const away = counts[4]!;
+    const lost = counts[4]!;
     const total = counts.reduce((sum, each) => sum + each, 0);
     const text = `sector ${sector}: ${counts.flatMap((number, state) => (number === 0 ? [] : [`${number} ${AGENT_STATES[state]}`])).join(', ')}`;
-    return markup`<rect class="${away * 20 > total ? 'look' : ''}" x="${left - 3}" y="${top - 3}" width="${w + 6}" height="${h + 6}" rx="3"><title>${text}</title></rect>`;
+    return markup`<rect class="${lost * 20 > total ? 'look' : ''}" x="${left - 3}" y="${top - 3}" width="${w + 6}" height="${h + 6}" rx="3"><title>${text}</title></rect>`;
   };
   const image = (theme: string, bytes: string): Markup =>
-    markup`<img class="${theme}" width="${width}" height="${height}" alt="Map of the mesh: ${said}" src="data:image/png;base64,${bytes}">`;
-  return markup`<article><h3>${isNow && moment.name === 'now' ? 'Final state' : short(moment.name, 80)}<small>${clockOf(moment.at)}, ${said}</small></h3>
+    markup`<img class="${theme}" width="${width}" height="${height}" alt="Map of the mesh: ${summary}" src="data:image/png;base64,${bytes}">`;
+  return markup`<article><h3>${isNow && moment.name === 'now' ? 'Final state' : short(moment.name, 80)}<small>${formatTimeOfDay(moment.at)}, ${summary}</small></h3>
     <div class="map">${image('light', light)}${image('dark', dark)}<svg viewBox="0 0 ${width} ${height}" aria-hidden="true">${sectors.map(box)}</svg></div></article>`;
 }
 
 /** The dispatch chart: one row per latency class, with the times before T on a logarithmic scale. */
-function formation(main: OperationPicture): Markup {
+function dispatchChart(main: OperationPicture): Markup {
   const [width, height, right] = [620, 250, 560];
   const classes = main.classes.filter(({ agentClass }) => agentClass < 5);
   const most = Math.max(50, main.target - main.at, ...classes.flatMap(({ dots }) => dots.map(({ toldMs }) => toldMs)));
@@ -161,8 +161,8 @@ function formation(main: OperationPicture): Markup {
   const row = (i: number): number => 34 + (i * (height - 70)) / Math.max(1, classes.length - 1);
   const middle = (height - 36) / 2 + 16;
   const ticks = [10, 30, 100, 300, 1_000, 3_000, 10_000].filter((ms) => ms < most);
-  const dot = (cx: number, cy: number, look: string): Markup =>
-    markup`<circle cx="${cx}" cy="${Math.round(cy * 10) / 10}" r="1.6" class="${look}" />`;
+  const dot = (cx: number, cy: number, className: string): Markup =>
+    markup`<circle cx="${cx}" cy="${Math.round(cy * 10) / 10}" r="1.6" class="${className}" />`;
   return markup`<figure><svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${classes.map(({ agentClass, tookMs }) => `class ${CLASSES[agentClass]}: ready ${tookMs === null ? 'never' : `${Math.round(tookMs.p50)} ms after dispatch`}`).join('; ')}">
     ${ticks.map((ms) => markup`<line class="grid" x1="${x(ms)}" x2="${x(ms)}" y1="14" y2="${height - 22}" /><text x="${x(ms)}" y="${height - 6}" text-anchor="middle">${ms < 1_000 ? `−${ms} ms` : `−${ms / 1_000} s`}</text>`)}
     ${classes.map(({ agentClass, dots, tookMs, told }, i) => {

@@ -16,8 +16,8 @@ export interface Overview {
 
 const NAMES_SHOWN = 3;
 
-export function overviewOf(summary: RunSummary, view: RunView): Overview {
-  return { headline: headline(summary, view), lede: lede(summary, view).map(unbroken), state: stateOf(summary) };
+export function buildOverview(summary: RunSummary, view: RunView): Overview {
+  return { headline: headline(summary, view), lede: lede(summary, view).map(withNoBreakUnits), state: statusLabel(summary) };
 }
 
 function headline(summary: RunSummary, view: RunView): string {
@@ -28,7 +28,7 @@ function headline(summary: RunSummary, view: RunView): string {
     .filter(Boolean)
     .join(', ');
   if (summary.reason === 'baseline-failed') return 'The checks could not run on the base commit';
-  if (onlyOffers(summary)) return withoutTasks(summary, view);
+  if (hasOnlyProposedTasks(summary)) return headlineWithoutTasks(summary, view);
   const early =
     summary.phase === 'interrupted'
       ? 'Interrupted: '
@@ -47,21 +47,21 @@ function headline(summary: RunSummary, view: RunView): string {
 }
 
 /** Whether the run only reports what it found: the user gave no task, and no agent attempted a task that a goal proposed. */
-export function onlyOffers({ tasks, phase }: RunSummary): boolean {
+export function hasOnlyProposedTasks({ tasks, phase }: RunSummary): boolean {
   return tasks.length === 0 || (phase === 'finished' && tasks.every((task) => !task.given && task.attempts.length === 0));
 }
 
-function withoutTasks(summary: RunSummary, view: RunView): string {
+function headlineWithoutTasks(summary: RunSummary, view: RunView): string {
   const verdicts = summary.baseline?.verdicts ?? [];
   const bad = verdicts.filter((verdict) => verdict.status !== 'green').length;
-  const found = findingsOf(view);
+  const found = countFindings(view);
   const known = found === 0 ? '' : `; ${plural(found, 'finding')}`;
   if (verdicts.length === 0) return `No checks were found, so this commit was not tested${known}`;
   if (bad > 0) return `${bad} of ${plural(verdicts.length, 'check')} did not pass${known}`;
   return `Nothing to fix: ${verdicts.length === 1 ? 'the check' : verdicts.length === 2 ? 'both checks' : `all ${verdicts.length} checks`} passed${known}`;
 }
 
-export function findingsOf(view: RunView): number {
+export function countFindings(view: RunView): number {
   return view.probes.reduce(
     (sum, probe) => sum + (probe.result === null ? 0 : probe.result.findings.length + probe.result.more),
     0,
@@ -73,12 +73,12 @@ function lede(summary: RunSummary, view: RunView): string[] {
   const sentences: string[] = [];
   const refused = attempts.filter(wasRefused);
   if (refused.length > 0) {
-    const none = nothingOf(attempts);
-    const who = none.length === 0 ? '' : `, including every attempt by ${listed(none)}`;
+    const none = alwaysRejectedAgents(attempts);
+    const who = none.length === 0 ? '' : `, including every attempt by ${formatNameList(none)}`;
     sentences.push(`${refused.length === 1 ? 'One attempt was' : `${refused.length} attempts were`} rejected${who}.`);
   }
   const open = summary.tasks.filter((task) => task.state === 'open' || task.state === 'failed').length;
-  const offers = onlyOffers(summary);
+  const offers = hasOnlyProposedTasks(summary);
   if (open > 0)
     sentences.push(
       offers
@@ -92,9 +92,9 @@ function lede(summary: RunSummary, view: RunView): string[] {
   else if (offers) {
     const verdicts = summary.baseline?.verdicts ?? [];
     const passed = verdicts.reduce((sum, verdict) => sum + verdict.passed, 0);
-    const looked = view.probes.filter((probe) => probe.state === 'done').map((probe) => probe.spec.says);
+    const probeDescriptions = view.probes.filter((probe) => probe.state === 'done').map((probe) => probe.spec.says);
     if (passed > 0) sentences.push(`${capital(plural(passed, 'test'))} passed.`);
-    if (looked.length > 0) sentences.push(`Looked for: ${looked.join('; ')}.`);
+    if (probeDescriptions.length > 0) sentences.push(`Looked for: ${probeDescriptions.join('; ')}.`);
     sentences.push('No agent was started, and no file was changed.');
   }
   const cost =
@@ -112,23 +112,23 @@ function lede(summary: RunSummary, view: RunView): string[] {
 }
 
 function verifiedBy(summary: RunSummary): string {
-  const green = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
+  const passing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
   const failing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
-  const rest = failing.length === 0 ? '' : ` ${listed(failing)} did not pass.`;
-  if (green.length === 0) return 'No check passed on the landed changes: review them before you use them.';
-  const tests = green.reduce((sum, verdict) => sum + verdict.passed, 0);
+  const rest = failing.length === 0 ? '' : ` ${formatNameList(failing)} did not pass.`;
+  if (passing.length === 0) return 'No check passed on the landed changes: review them before you use them.';
+  const tests = passing.reduce((sum, verdict) => sum + verdict.passed, 0);
   const counted = tests === 0 ? '' : ` (${plural(tests, 'test')})`;
-  return `The final commit passes ${listed(green.map((verdict) => verdict.check))}${counted}.${rest}`;
+  return `The final commit passes ${formatNameList(passing.map((verdict) => verdict.check))}${counted}.${rest}`;
 }
 
 /** The agents whose attempts were all rejected. Empty if that is true of every agent. */
-function nothingOf(attempts: readonly Attempt[]): string[] {
+function alwaysRejectedAgents(attempts: readonly Attempt[]): string[] {
   const names = [...new Set(attempts.map((attempt) => attempt.agent))];
   const refused = names.filter((name) => attempts.every((attempt) => attempt.agent !== name || wasRefused(attempt)));
   return refused.length === names.length ? [] : refused;
 }
 
-function stateOf(summary: RunSummary): Overview['state'] {
+function statusLabel(summary: RunSummary): Overview['state'] {
   const { phase, reason, exit } = summary;
   if (phase === 'interrupted') return { text: 'interrupted', tone: 'transit' };
   if (phase === 'stopped')
@@ -137,14 +137,14 @@ function stateOf(summary: RunSummary): Overview['state'] {
   return exit.code === 0 ? { text: 'finished', tone: 'ready' } : { text: 'finished with open tasks', tone: 'transit' };
 }
 
-export function listed(names: readonly string[]): string {
+export function formatNameList(names: readonly string[]): string {
   const shown = names.slice(0, NAMES_SHOWN);
   if (names.length > shown.length) return `${shown.join(', ')} and ${names.length - shown.length} more`;
   return shown.length < 2 ? (shown[0] ?? '') : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`;
 }
 
 /** Joins a figure and its unit with a no-break space. */
-function unbroken(text: string): string {
+function withNoBreakUnits(text: string): string {
   return text.replaceAll(/(\d) (ms|s|min|h|tests?|attempts?|tasks?)\b/g, '$1\u00a0$2');
 }
 

@@ -7,36 +7,36 @@ import { createHash } from 'node:crypto';
 import { tipVerdicts } from '../shared/summary-text.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { costAmount, money, plural } from '../shared/terminal.ts';
-import { comfort } from './browser.ts';
-import { anchor, changes, command, fullRoom, heldChanges, refusals } from './changes.ts';
+import { enhancePage } from './browser.ts';
+import { anchor, changes, command, newDiffBudget, heldChanges, refusals } from './changes.ts';
 import { type ReportData, wasRefused } from './data.ts';
 import { graph, type GraphNode } from './graph.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { agents, checks, everyTask, findings, ledger, left, notShown, power } from './sections.ts';
+import { agents, checks, allTasksTable, findings, ledger, unfinishedTasksSection, limitationsSection, mutationScore } from './sections.ts';
 import { STYLE } from './style.ts';
 import { type Timeline, timeline } from './timeline.ts';
-import { overviewOf } from './overview.ts';
+import { buildOverview } from './overview.ts';
 
 const CHIPS_MAX = 300;
 const REFUSED_OPEN = 3; // the most diffs of rejected attempts that start expanded
 
-const SCRIPT = `(${comfort.toString()})();`;
-const hashOf = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
-const POLICY = `default-src 'none'; style-src ${hashOf(STYLE)}; script-src ${hashOf(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
+const SCRIPT = `(${enhancePage.toString()})();`;
+const cspHash = (text: string): string => `'sha256-${createHash('sha256').update(text).digest('base64')}'`;
+const POLICY = `default-src 'none'; style-src ${cspHash(STYLE)}; script-src ${cspHash(SCRIPT)}; img-src data:; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'`;
 
 export function reportPage(data: ReportData): string {
   const { summary, view, evidence } = data;
-  const overview = overviewOf(summary, view);
+  const overview = buildOverview(summary, view);
   const end = view.run.endedAt ?? Date.parse(summary.startedAt) + summary.durationMs;
   const times = timeline(view, end);
-  const room = fullRoom();
-  const held = heldChanges(data, room);
-  const landed = changes(data, room);
-  room.open = REFUSED_OPEN;
-  const gone = refusals(data, room);
+  const diffBudget = newDiffBudget();
+  const held = heldChanges(data, diffBudget);
+  const landed = changes(data, diffBudget);
+  diffBudget.open = REFUSED_OPEN;
+  const rejectedSection = refusals(data, diffBudget);
   const found = findings(data);
-  const open = left(data);
-  const who = agents(data);
+  const open = unfinishedTasksSection(data);
+  const agentsSection = agents(data);
   const refused = summary.tasks.flatMap((task) => task.attempts).filter(wasRefused).length;
   const worked = summary.tasks.length > 0;
   const sections: readonly (readonly [id: string, name: string, there: boolean])[] = [
@@ -46,7 +46,7 @@ export function reportPage(data: ReportData): string {
     ['left', 'Not done', open !== null],
     ['findings', 'Findings', found !== null],
     ['checks', 'Checks', true],
-    ['credit', 'Agents', who !== null],
+    ['credit', 'Agents', agentsSection !== null],
     ['ledger', 'Ledger', true],
   ];
   const run = `run ${summary.run}`;
@@ -64,7 +64,7 @@ export function reportPage(data: ReportData): string {
         >skein
       </div>
       <nav aria-label="Sections">
-        ${sections.map(([id, name, there]) => there && markup`<a href="#${id}">${name}</a>`)}
+        ${sections.map(([id, name, isPresent]) => isPresent && markup`<a href="#${id}">${name}</a>`)}
       </nav>
       <div class="tools">
         <button type="button" class="needs-js" data-do="keys"><kbd>?</kbd>Keys</button
@@ -97,10 +97,10 @@ export function reportPage(data: ReportData): string {
         worked &&
         markup`<section id="refused">
           <h2>Rejected <small>${refused === 0 ? 'none' : plural(refused, 'attempt')}</small></h2>
-          ${gone}
+          ${rejectedSection}
         </section>`
       }
-      ${open}${found}${checks(data)}${who}${ledger(evidence.ledger, summary.run, view.run.startedAt)}${notShown(data, room.named)}${footer(data)}
+      ${open}${found}${checks(data)}${agentsSection}${ledger(evidence.ledger, summary.run, view.run.startedAt)}${limitationsSection(data, diffBudget.named)}${footer(data)}
     </main>
     <dialog id="keys" aria-labelledby="keys-title">
       <h2 id="keys-title">Keys</h2>
@@ -135,7 +135,7 @@ export function reportPage(data: ReportData): string {
 function facts(data: ReportData, refused: number): Markup {
   const { summary } = data;
   const attempts = summary.tasks.flatMap((task) => task.attempts);
-  const measure = power(data);
+  const measure = mutationScore(data);
   const clean = summary.tasks.filter((task) => task.state === 'landed' && !task.attempts.some(wasRefused)).length;
   const fact = (name: string, value: string, unit = ''): Markup =>
     markup`<div>
@@ -151,24 +151,24 @@ function facts(data: ReportData, refused: number): Markup {
 
 function pictures(data: ReportData, times: Timeline | null): Markup {
   const { summary } = data;
-  const stateOf = (state: string): GraphNode['state'] => {
+  const graphState = (state: string): GraphNode['state'] => {
     if (state === 'landed') return 'landed';
     if (state === 'open' || state === 'failed' || state === 'held' || state === 'needs-input') return 'left';
     return ['preparing', 'working', 'taking', 'vetting', 'queued', 'landing'].includes(state) && summary.phase !== 'stopped'
       ? 'running'
       : 'waiting';
   };
-  const nodes = summary.tasks.map(({ id, title, needs, state }) => ({ id, title, needs, state: stateOf(state) }));
+  const nodes = summary.tasks.map(({ id, title, needs, state }) => ({ id, title, needs, state: graphState(state) }));
   const critical = times?.critical ?? [];
   const drawn = graph(nodes, critical);
   const chips = nodes.slice(0, CHIPS_MAX);
   const outcomes = new Set(data.view.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.outcome)));
-  const violet = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'merge conflict'].filter(Boolean);
-  const key = (look: string, text: string): Markup => markup`<li><i class="tk ${look}"></i>${text}</li>`;
+  const heldOrConflictLabels = [outcomes.has('held') && 'needs review', outcomes.has('conflict') && 'merge conflict'].filter(Boolean);
+  const key = (className: string, text: string): Markup => markup`<li><i class="tk ${className}"></i>${text}</li>`;
   return markup`<section id="timeline">
     <h2>Timeline <small>${times === null ? 'no attempt has started' : times.sentence}</small></h2>
     <ul class="legend">
-      ${key('landed', 'landed')}${outcomes.has('landed') && key('check', 'waiting for the checks')}${(outcomes.has('refused') || outcomes.has('agent-failed')) && key('refused', 'rejected')}${outcomes.has('outscored') && key('beaten', 'another candidate scored higher')}${violet.length > 0 && key('conflict', violet.join(', or '))}${nodes.some((node) => node.state === 'running') && key('running', 'running')}${nodes.some((node) => node.state === 'waiting') && key('waiting', 'waiting or blocked')}${(outcomes.has('nothing') || outcomes.has('interrupted')) && key('waiting', 'no change, or interrupted')}${nodes.some((node) => node.state === 'left') && key('left', 'not done')}${critical.length > 0 && key('crit', critical.length > 1 ? 'critical path' : 'finished last')}
+      ${key('landed', 'landed')}${outcomes.has('landed') && key('check', 'waiting for the checks')}${(outcomes.has('refused') || outcomes.has('agent-failed')) && key('refused', 'rejected')}${outcomes.has('outscored') && key('beaten', 'another candidate scored higher')}${heldOrConflictLabels.length > 0 && key('conflict', heldOrConflictLabels.join(', or '))}${nodes.some((node) => node.state === 'running') && key('running', 'running')}${nodes.some((node) => node.state === 'waiting') && key('waiting', 'waiting or blocked')}${(outcomes.has('nothing') || outcomes.has('interrupted')) && key('waiting', 'no change, or interrupted')}${nodes.some((node) => node.state === 'left') && key('left', 'not done')}${critical.length > 0 && key('crit', critical.length > 1 ? 'critical path' : 'finished last')}
     </ul>
     ${
       drawn === null
@@ -180,7 +180,7 @@ function pictures(data: ReportData, times: Timeline | null): Markup {
           </figure>`
         : markup`<figure class="graph scroll" tabindex="0" role="region" aria-label="Task dependencies">${drawn}</figure>`
     }
-    ${times?.picture ?? null}${everyTask(data)}
+    ${times?.picture ?? null}${allTasksTable(data)}
   </section>`;
 }
 

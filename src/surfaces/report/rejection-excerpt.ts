@@ -13,7 +13,7 @@ export interface Excerpt {
   readonly lines: readonly { readonly text: string; readonly hit: boolean; readonly mark: '+' | '-' | ' ' }[];
 }
 
-const AROUND = 2; // lines of context before and after
+const CONTEXT_LINES = 2; // lines of context before and after
 const OUTPUT_LINES = 12; // enough for a failed assertion with its expected value
 const LINE_MAX = 300;
 const NAME_MIN = 4; // a shorter test name would match unrelated lines
@@ -21,9 +21,9 @@ const PASSED = /^\s*(?:#|ok\b|\u2713|\u2714)/u;
 const FAILED = /\b(?:AssertionError|Error:|error TS\d+|not ok|FAIL)|\u2717|\u2716/u;
 
 /** Finds the line of the change that a rejection's `detail` refers to, by its number or its text. */
-export function inChange(detail: string, files: readonly FileDiff[]): Excerpt | null {
+export function excerptFromChange(detail: string, files: readonly FileDiff[]): Excerpt | null {
   const file = files
-    .filter(({ path, from }) => named(detail, path) || (from !== null && named(detail, from)))
+    .filter(({ path, from }) => mentionsPath(detail, path) || (from !== null && mentionsPath(detail, from)))
     .toSorted((a, b) => b.path.length - a.path.length)[0];
   if (file === undefined) return null;
   const at = detail.indexOf(file.path) + file.path.length;
@@ -42,16 +42,16 @@ export function inChange(detail: string, files: readonly FileDiff[]): Excerpt | 
         ...(after === null ? [] : [{ number: after.number, text: text(after), mark: '+' as const }]),
       ];
     });
-    const said = ({ text, number: here }: Line): boolean => here === number || (wanted.length > 2 && close(text, wanted));
+    const matches = ({ text, number: here }: Line): boolean => here === number || (wanted.length > 2 && isSimilarLine(text, wanted));
     // Added lines first, because line numbers refer to the new file.
-    const added = lines.findIndex((line) => line.mark === '+' && said(line));
-    const hit = added >= 0 ? added : lines.findIndex((line) => line.mark === '-' && said(line));
+    const added = lines.findIndex((line) => line.mark === '+' && matches(line));
+    const hit = added >= 0 ? added : lines.findIndex((line) => line.mark === '-' && matches(line));
     if (hit < 0) continue;
-    const first = Math.max(0, hit - AROUND);
+    const first = Math.max(0, hit - CONTEXT_LINES);
     return {
       at: `${file.path}:${lines[hit]!.number}`,
       printed: false,
-      lines: lines.slice(first, hit + AROUND + 1).map((line, i) => ({
+      lines: lines.slice(first, hit + CONTEXT_LINES + 1).map((line, i) => ({
         text: line.text.slice(0, LINE_MAX),
         hit: first + i === hit,
         mark: line.mark,
@@ -67,19 +67,19 @@ interface Line {
   readonly mark: '+' | '-' | ' ';
 }
 
-function named(detail: string, path: string): boolean {
+function mentionsPath(detail: string, path: string): boolean {
   const at = detail.indexOf(path);
   return at >= 0 && !/[\w./-]/.test(detail[at - 1] ?? ' ') && !/[\w/-]/.test(detail[at + path.length] ?? ' ');
 }
 
-function close(text: string, wanted: string): boolean {
+function isSimilarLine(text: string, wanted: string): boolean {
   const line = text.trim();
   return line !== '' && (line.includes(wanted) || (wanted.length > 8 && wanted.includes(line) && line.length > 8));
 }
 
 /** Finds a failed check's output about the first test that `details` names, or else its first failure. */
-export function inOutput(details: readonly string[], failure: string): Excerpt | null {
-  for (const { check, lines } of outputsOf(failure)) {
+export function excerptFromOutput(details: readonly string[], failure: string): Excerpt | null {
+  for (const { check, lines } of parseCheckOutputs(failure)) {
     const tests = details.map((detail) =>
       detail
         .replace(/ \(new\)$/, '')
@@ -89,10 +89,10 @@ export function inOutput(details: readonly string[], failure: string): Excerpt |
         .at(-1)!
         .trim(),
     );
-    const of = (name: string): number =>
+    const findTestLine = (name: string): number =>
       name.length < NAME_MIN ? -1 : lines.findIndex((line) => line.includes(name) && !PASSED.test(line));
-    const spoken = tests.map(of).find((at) => at >= 0);
-    const hit = spoken ?? lines.findIndex((line) => FAILED.test(line));
+    const namedTestLine = tests.map(findTestLine).find((at) => at >= 0);
+    const hit = namedTestLine ?? lines.findIndex((line) => FAILED.test(line));
     if (hit < 0) continue;
     return {
       at: `output of ${check}`,
@@ -106,7 +106,7 @@ export function inOutput(details: readonly string[], failure: string): Excerpt |
 }
 
 /** Extracts the output of each check from the failure text that the agent was given. */
-function outputsOf(failure: string): { readonly check: string; readonly lines: readonly string[] }[] {
+function parseCheckOutputs(failure: string): { readonly check: string; readonly lines: readonly string[] }[] {
   const outputs = failure.matchAll(/^Output of `(.+)` \([^\n]*\):\n(`{3,})\n([\s\S]*?)\n\2$/gm);
   return [...outputs].map(([, check, , text]) => ({ check: check!, lines: text!.split('\n').map((line) => line.trimEnd()) }));
 }

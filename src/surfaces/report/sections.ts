@@ -2,21 +2,21 @@
  * Renders the list and table sections of a run's HTML report: findings, unfinished tasks, agents and their credit, checks, the
  * ledger, and the report's limitations.
  */
-import { estimateIn } from '../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
-import { type Credit, creditOf } from '../../features/run/reputation/credit.ts';
-import { awaitsPerson, checkStatusText, costText, whenLeft } from '../shared/summary-text.ts';
+import { type Credit, runCredit } from '../../features/run/reputation/credit.ts';
+import { awaitsPerson, checkStatusText, costText, unfinishedText } from '../shared/summary-text.ts';
 import { clock, costAmount, plural } from '../shared/terminal.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import { titleBeside } from '../shared/titles.ts';
-import { anchor, command, said } from './changes.ts';
-import { type ReportData, type Task, wasRefused, winnerOf } from './data.ts';
+import { anchor, command, formatCheckResult } from './changes.ts';
+import { type ReportData, type Task, wasRefused, landedAttempt } from './data.ts';
 import { type Markup, markup, short } from './markup.ts';
-import { onlyOffers } from './overview.ts';
+import { hasOnlyProposedTasks } from './overview.ts';
 
 const TASKS_MAX = 2000; // rows in the table of all tasks; the JSON document has the rest
-const LEFT_MAX = 200;
+const UNFINISHED_MAX = 200;
 const FINDINGS_MAX = 40; // per kind of finding
 const NOTES_MAX = 40;
 const NOTES_OPEN = 3;
@@ -46,7 +46,7 @@ export function findings(data: ReportData): Markup | null {
       >
     </h2>
     ${kinds.map((kind) =>
-      ofKind(
+      renderFindingsByKind(
         kind,
         all.filter((finding) => finding.kind === kind),
       ),
@@ -58,12 +58,12 @@ export function findings(data: ReportData): Markup | null {
           ${unstable.slice(0, FINDINGS_MAX).map((name) => markup`<li>${short(name, 300)}</li>`)}
         </ul>
       </article>`
-    }${probes.length > 0 && looked(probes)}
+    }${probes.length > 0 && renderProbes(probes)}
   </section>`;
 }
 
 /** Renders the findings of one kind, grouped above the command that reproduces them. */
-function ofKind(kind: string, list: readonly work.Finding[]): Markup {
+function renderFindingsByKind(kind: string, list: readonly work.Finding[]): Markup {
   const shown = list.slice(0, FINDINGS_MAX);
   const commands = [...new Set(shown.map((finding) => finding.show))];
   return markup`<article>
@@ -92,15 +92,15 @@ function ofKind(kind: string, list: readonly work.Finding[]): Markup {
 }
 
 /** Lists the probes (the programs that looked for work) with their results. */
-function looked(probes: readonly work.ProbeRecord[]): Markup {
+function renderProbes(probes: readonly work.ProbeRecord[]): Markup {
   const outcome = ({ state, detail, result, tasks, startedAt, endedAt }: work.ProbeRecord): string => {
     if (state !== 'done') return detail === '' ? state.replace('-', ' ') : `${state.replace('-', ' ')}: ${detail}`;
     const found = (result?.findings.length ?? 0) + (result?.more ?? 0);
     const time = startedAt === null || endedAt === null ? '' : `, ${formatDuration(endedAt - startedAt)}`;
-    const gave = [found > 0 ? plural(found, 'finding') : '', tasks.length > 0 ? plural(tasks.length, 'task') : ''].filter(
+    const counts = [found > 0 ? plural(found, 'finding') : '', tasks.length > 0 ? plural(tasks.length, 'task') : ''].filter(
       (text) => text !== '',
     );
-    return `${gave.join(', ') || 'no findings'}${time}`;
+    return `${counts.join(', ') || 'no findings'}${time}`;
   };
   const notes = probes.flatMap((probe) => probe.result?.notes ?? []);
   return markup`<dl class="kv">
@@ -120,11 +120,11 @@ function looked(probes: readonly work.ProbeRecord[]): Markup {
             </div>`,
         )}
     </dl>
-    ${noted(notes)}`;
+    ${renderNotes(notes)}`;
 }
 
 /** Renders notes as a list, which is collapsed if there are many. */
-function noted(notes: readonly string[]): Markup | null {
+function renderNotes(notes: readonly string[]): Markup | null {
   if (notes.length === 0) return null;
   const shown = notes.slice(0, NOTES_MAX);
   const more = notes.length - shown.length;
@@ -133,13 +133,13 @@ function noted(notes: readonly string[]): Markup | null {
 }
 
 /** The mutation score: the share of sampled faults that the checks detect. Null if it was not measured. */
-export function power(data: ReportData): work.Measure | null {
+export function mutationScore(data: ReportData): work.Measure | null {
   return (
     data.view.probes.flatMap((probe) => probe.result?.measures ?? []).find((each) => each.name === 'detection-power') ?? null
   );
 }
 
-export function left(data: ReportData): Markup | null {
+export function unfinishedTasksSection(data: ReportData): Markup | null {
   const { summary } = data;
   const tasks = summary.tasks.filter((task) => task.state !== 'landed');
   if (tasks.length === 0) return null;
@@ -153,11 +153,11 @@ export function left(data: ReportData): Markup | null {
     if (task.state === 'failed') return task.detail;
     if (task.state === 'held') return 'needs review';
     if (task.state === 'needs-input') return `needs input: ${task.detail}`;
-    return summary.phase === 'finished' ? task.state : whenLeft(summary);
+    return summary.phase === 'finished' ? task.state : unfinishedText(summary);
   };
   const resume = tasks.some((task) => !['open', 'blocked', 'failed', 'held', 'needs-input'].includes(task.state));
   return markup`<section id="left">
-    <h2>${onlyOffers(summary) ? 'Suggested tasks' : 'Not done'} <small>${plural(tasks.length, 'task')}</small></h2>
+    <h2>${hasOnlyProposedTasks(summary) ? 'Suggested tasks' : 'Not done'} <small>${plural(tasks.length, 'task')}</small></h2>
     <div class="scroll" tabindex="0" role="region" aria-label="Tasks that are not done">
       <table>
         <thead>
@@ -168,7 +168,7 @@ export function left(data: ReportData): Markup | null {
           </tr>
         </thead>
         <tbody>
-          ${tasks.slice(0, LEFT_MAX).map(
+          ${tasks.slice(0, UNFINISHED_MAX).map(
             (task) =>
               markup`<tr id="${anchor(data, task)}">
                 <td class="mono">${short(task.id, 60)}</td>
@@ -179,7 +179,7 @@ export function left(data: ReportData): Markup | null {
         </tbody>
       </table>
     </div>
-    ${tasks.length > LEFT_MAX && markup`<p>and ${tasks.length - LEFT_MAX} more, in the table of all tasks.</p>`}${command(resume ? `skein resume ${summary.run}` : `skein runs open ${summary.run}`)}
+    ${tasks.length > UNFINISHED_MAX && markup`<p>and ${tasks.length - UNFINISHED_MAX} more, in the table of all tasks.</p>`}${command(resume ? `skein resume ${summary.run}` : `skein runs open ${summary.run}`)}
   </section>`;
 }
 
@@ -188,7 +188,7 @@ export function agents(data: ReportData): Markup | null {
   const { summary } = data;
   const attempts = summary.tasks.flatMap((task) => task.attempts);
   if (attempts.length === 0) return null;
-  const credit: Credit = creditOf(data.view);
+  const credit: Credit = runCredit(data.view);
   const shares = new Map(credit.shares.map(({ agent, share }) => [agent, share]));
   const names = [...new Set(attempts.map((attempt) => attempt.agent))];
   const landed = (name: string): number =>
@@ -200,7 +200,7 @@ export function agents(data: ReportData): Markup | null {
     const refused = own.filter(wasRefused).length;
     const known = own.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
     const sum = known.reduce((total, each) => total + each, 0);
-    const amount = costAmount(sum, estimateIn(own));
+    const amount = costAmount(sum, estimateFlag(own));
     const cost = known.length === own.length ? amount : known.length === 0 ? 'unknown' : `${amount} and unknown`;
     const time = own.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0);
     const share = shares.get(name) ?? 0;
@@ -213,7 +213,7 @@ export function agents(data: ReportData): Markup | null {
       <td class="n">${cost}</td>
       ${
         credit.items > 0 &&
-        markup`<td class="n">${figure(share)}</td>
+        markup`<td class="n">${formatNumber(share)}</td>
           <td>
             <svg class="share" aria-hidden="true">
               <rect class="all" width="100%" height="8" rx="2" />
@@ -259,13 +259,13 @@ export function agents(data: ReportData): Markup | null {
   </section>`;
 }
 
-function figure(value: number): string {
+function formatNumber(value: number): string {
   return Number.isInteger(value) ? String(value) : String(Number(value.toFixed(2)));
 }
 
 export function checks(data: ReportData): Markup {
   const { baseline, base } = data.summary;
-  const measure = power(data);
+  const measure = mutationScore(data);
   const list = baseline?.verdicts ?? [];
   const causes = list.filter((verdict) => verdict.status !== 'green' && verdict.cause !== '');
   const sources = new Map(data.summary.checks.map(({ name, source }) => [name, source]));
@@ -289,23 +289,23 @@ export function checks(data: ReportData): Markup {
                 markup`<tr>
                   <td>${short(verdict.check, 120)}</td>
                   <td class="w">${verdict.status === 'green' ? 'passed' : markup`<span class="open">${checkStatusText(verdict.status)}</span>`}</td>
-                  <td>${said(verdict)}</td>
+                  <td>${formatCheckResult(verdict)}</td>
                   <td class="dim">${short(sources.get(verdict.check) ?? '', 200)}</td>
                 </tr>`,
             )}
           </tbody>
         </table>
       </div>`
-    }${list.length === 0 && markup`<p class="none">No checks were found. List them under <code>checks:</code> in skein.yaml, or pass <code>--check "npm test"</code>.</p>`}${causes.map((verdict) => markup`<pre class="diag"><span class="at">${short(verdict.check, 120)}</span>${short(verdict.cause, 2000)}</pre>`)}${noted(baseline?.notes ?? [])}
+    }${list.length === 0 && markup`<p class="none">No checks were found. List them under <code>checks:</code> in skein.yaml, or pass <code>--check "npm test"</code>.</p>`}${causes.map((verdict) => markup`<pre class="diag"><span class="at">${short(verdict.check, 120)}</span>${short(verdict.cause, 2000)}</pre>`)}${renderNotes(baseline?.notes ?? [])}
     <p>
       A task is <b>verified</b> only if a test or its own check ran and failed without its change, and passes with it. Mutation score:
-      ${measure === null ? markup`<b>not measured</b>` : markup`<b>${figure(measure.value)} ${measure.unit}</b> <span class="dim">(${short(measure.text, 300)})</span>`}.
+      ${measure === null ? markup`<b>not measured</b>` : markup`<b>${formatNumber(measure.value)} ${measure.unit}</b> <span class="dim">(${short(measure.text, 300)})</span>`}.
       A defect that no check detects can land.
     </p>
   </section>`;
 }
 
-export function ledger(evidence: RunEvidence['ledger'], run: string, zero: number): Markup {
+export function ledger(evidence: RunEvidence['ledger'], run: string, startedAt: number): Markup {
   if (evidence === null)
     return markup`<section id="ledger">
       <h2>Ledger</h2>
@@ -358,7 +358,7 @@ export function ledger(evidence: RunEvidence['ledger'], run: string, zero: numbe
               (row) =>
                 markup`<tr>
                   <td class="n">${row.index}</td>
-                  <td class="n">${clock(row.at - zero)}</td>
+                  <td class="n">${clock(row.at - startedAt)}</td>
                   <td class="w">${row.kind}</td>
                   <td class="mono">${row.body === null ? 'erased' : short(JSON.stringify(row.body), LEDGER_TEXT)}</td>
                   <td class="mono dim">${row.leaf.slice(0, 16)}</td>
@@ -371,7 +371,7 @@ export function ledger(evidence: RunEvidence['ledger'], run: string, zero: numbe
   </section>`;
 }
 
-export function everyTask(data: ReportData): Markup | null {
+export function allTasksTable(data: ReportData): Markup | null {
   const { tasks } = data.summary;
   if (tasks.length === 0) return null;
   return markup`<details>
@@ -396,7 +396,7 @@ export function everyTask(data: ReportData): Markup | null {
               <td class="mono">${short(task.id, 60)}</td>
               <td>${short(titleBeside(task.id, task.title), 100)}</td>
               <td>${task.state}</td>
-              <td>${short(winnerOf(task)?.agent ?? '', 60)}</td>
+              <td>${short(landedAttempt(task)?.agent ?? '', 60)}</td>
               <td class="n">${task.attempts.length}</td>
               <td class="n">${formatDuration(time)}</td>
               <td class="mono">${(task.commit ?? '').slice(0, 9)}</td>
@@ -409,18 +409,18 @@ export function everyTask(data: ReportData): Markup | null {
   </details>`;
 }
 
-/** The section on what the report does not show. `named` is the number of omitted diffs. */
-export function notShown(data: ReportData, named: number): Markup {
+/** The section on what the report does not show. `omittedDiffs` is the number of omitted diffs. */
+export function limitationsSection(data: ReportData, omittedDiffs: number): Markup {
   const { summary } = data;
   const items = [
-    power(data) === null
+    mutationScore(data) === null
       ? 'A change lands because these checks passed. This run did not measure how many defects they detect.'
       : 'A change lands because these checks passed. Their mutation score comes from a sample of small faults, not from every possible defect.',
     'The ledger shows that entries were not altered, not that they are true. Anyone with the host key can sign a different history; only a checkpoint stored elsewhere would reveal that.',
     'This report is a snapshot from the end of the run. The branch may have moved since, and your own branch is not shown.',
     'Full transcripts are not included. skein logs shows them until the run is dropped.',
   ];
-  if (named > 0) items.push(`${plural(named, 'diff')} omitted (too long or unavailable). Each has a command that prints it.`);
+  if (omittedDiffs > 0) items.push(`${plural(omittedDiffs, 'diff')} omitted (too long or unavailable). Each has a command that prints it.`);
   if (summary.cost.total === 'unknown')
     items.push(`${plural(summary.cost.unknownAttempts, 'attempt')} reported no cost, so the total is incomplete.`);
   if (summary.sandbox !== 'full' && summary.tasks.length > 0)

@@ -49,7 +49,7 @@ const FOLD_MS = 120_000; // an idle period is folded if it exceeds this and a fi
 const FOLDED = 0.04; // the share of the width that a folded period takes
 const LAST_TICK = 0.96; // the label of a tick beyond this share of the width would be clipped
 
-const WORDS: Record<Outcome, string> = {
+const OUTCOME_LABELS: Record<Outcome, string> = {
   running: 'still running',
   candidate: 'waiting for other candidates',
   landed: 'landed',
@@ -63,7 +63,7 @@ const WORDS: Record<Outcome, string> = {
   interrupted: 'interrupted',
   'agent-failed': 'agent failed',
 };
-const LOOKS: Record<Outcome, string> = {
+const OUTCOME_CLASSES: Record<Outcome, string> = {
   running: 'running',
   candidate: 'beaten',
   landed: 'landed',
@@ -80,21 +80,21 @@ const LOOKS: Record<Outcome, string> = {
 
 /** Returns null if no attempt has started. Unfinished attempts are drawn up to `now`. */
 export function timeline(view: RunView, now: number): Timeline | null {
-  const bars = barsOf(view, now);
+  const bars = attemptBars(view, now);
   if (bars.length === 0) return null;
-  const names = lanesOf(bars);
-  const critical = criticalOf(view, bars);
+  const names = assignLanes(bars);
+  const critical = criticalPath(view, bars);
   const shown = bars.filter((bar) => bar.lane < LANES_MAX).slice(0, BARS_MAX);
   const lanes = Math.min(names.length, LANES_MAX);
   const begin = Math.min(view.run.startedAt, ...bars.slice(0, 1).map((bar) => bar.start));
   const end = bars.reduce((last, bar) => Math.max(last, bar.end), view.run.endedAt ?? begin);
-  const looks = view.probes.flatMap(({ spec, startedAt, endedAt }) =>
+  const probeSpans = view.probes.flatMap(({ spec, startedAt, endedAt }) =>
     startedAt === null ? [] : [{ name: spec.name, start: startedAt, end: Math.min(end, endedAt ?? now) }],
   );
-  const spans = [...bars, ...looks].toSorted((a, b) => a.start - b.start);
-  const scale = scaleOf(begin, Math.max(end, begin + 1), spans);
+  const spans = [...bars, ...probeSpans].toSorted((a, b) => a.start - b.start);
+  const scale = timeScale(begin, Math.max(end, begin + 1), spans);
   const below = TOP + lanes * LANE;
-  const bottom = below + (looks.length > 0 ? THIN : 0);
+  const bottom = below + (probeSpans.length > 0 ? THIN : 0);
   const height = bottom + 24 + 34;
   const x = (time: number): string => `${(scale.at(time) * 100).toFixed(2)}%`;
   const wide = (from: number, to: number): string => `${Math.max(0.15, (scale.at(to) - scale.at(from)) * 100).toFixed(2)}%`;
@@ -110,13 +110,13 @@ export function timeline(view: RunView, now: number): Timeline | null {
     const own = shown.filter((each) => each.task === id);
     return own.toSorted((a, b) => a.end - b.end).slice(-1);
   });
-  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, peak concurrency ${peakOf(bars)}; ${plural(landed.length, 'change')} landed`;
+  const sentence = `${plural(bars.length, 'attempt')} by ${plural(new Set(bars.map((bar) => bar.agent)).size, 'agent')} in ${formatDuration(end - begin)}, peak concurrency ${peakConcurrency(bars)}; ${plural(landed.length, 'change')} landed`;
   const ticks = scale.ticks(view.run.startedAt);
 
   const picture = markup`<figure class="gantt">
       <ul class="names" aria-hidden="true">
         ${names.slice(0, lanes).map((name) => markup`<li title="${short(name, 100)}">${short(name, 40)}</li>`)}
-        ${looks.length > 0 && markup`<li class="thin">probes</li>`}
+        ${probeSpans.length > 0 && markup`<li class="thin">probes</li>`}
         <li class="thin">landed</li>
         <li class="thin">running</li>
       </ul>
@@ -136,7 +136,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
                   y="11"
                   >${text}</text
                 >`,
-          )}${scale.folds.map(({ from, to }) => markup`<rect class="bar interrupted" x="${x(from)}" y="${TOP - 4}" width="${wide(from, to)}" height="${bottom - TOP + 4}" /><text x="${x(from)}" dx="4" y="${bottom - 8}">idle ${formatDuration(to - from)}</text>`)}${shown.map((bar) => barOf(bar, shown, { x, wide, y: y(bar) }))}${chain.map(
+          )}${scale.folds.map(({ from, to }) => markup`<rect class="bar interrupted" x="${x(from)}" y="${TOP - 4}" width="${wide(from, to)}" height="${bottom - TOP + 4}" /><text x="${x(from)}" dx="4" y="${bottom - 8}">idle ${formatDuration(to - from)}</text>`)}${shown.map((bar) => renderBar(bar, shown, { x, wide, y: y(bar) }))}${chain.map(
             (bar, i) => {
               const next = chain[i + 1];
               const under = y(bar) + 25;
@@ -149,7 +149,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
                 />${next !== undefined && markup`<line class="path" x1="${x(bar.end)}" x2="${x(next.start)}" y1="${under}" y2="${y(next) + 25}" />`}`;
             },
           )}
- ${looks.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>probe ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
+ ${probeSpans.map(({ name, start, end: until }) => markup`<rect class="bar beaten" x="${x(start)}" y="${below + 7}" width="${wide(start, until)}" height="10"><title>probe ${short(name, 80)}, ${formatDuration(until - start)}</title></rect>`)}
           <line class="trunk" x1="0" x2="${x(end)}" y1="${bottom + 12}" y2="${bottom + 12}" />
           ${landed.slice(0, BARS_MAX).map((bar) => markup`<circle class="dot" cx="${x(bar.end)}" cy="${bottom + 12}" r="3.5"><title>${short(bar.task, 80)} landed at ${clock(bar.end - begin)}</title></circle>`)}${busy.map(
             (count, i) => {
@@ -173,15 +173,15 @@ export function timeline(view: RunView, now: number): Timeline | null {
   return { picture, critical, sentence };
 }
 
-function barOf(bar: Bar, all: readonly Bar[], place: Place): Markup {
-  const look = LOOKS[bar.outcome];
+function renderBar(bar: Bar, all: readonly Bar[], place: Place): Markup {
+  const className = OUTCOME_CLASSES[bar.outcome];
   const next = all.find((other) => other.lane === bar.lane && other.start > bar.start);
   // If the agent starts another attempt while this change waits for the checks, the rest of the wait is drawn as a thin strip.
   const clear = Math.max(bar.worked, Math.min(bar.end, next?.start ?? bar.end));
   const gated = bar.outcome === 'landed' || bar.outcome === 'outscored' || bar.outcome === 'candidate';
   const body = gated ? bar.worked : clear;
   const { x, wide, y } = place;
-  const words = `${short(bar.task, 80)}, attempt ${bar.number} by ${short(bar.agent, 60)}: ${WORDS[bar.outcome]}, ${formatDuration(bar.end - bar.start)}`;
+  const tooltip = `${short(bar.task, 80)}, attempt ${bar.number} by ${short(bar.agent, 60)}: ${OUTCOME_LABELS[bar.outcome]}, ${formatDuration(bar.end - bar.start)}`;
   const rect = (kind: string, from: number, to: number, top: number, tall: number): Markup =>
     markup`<rect class="bar ${kind}" x="${x(from)}" y="${top}" width="${wide(from, to)}" height="${tall}"/>`;
   // Put the label on the working part of the bar if it fits, or else on the wait for the checks.
@@ -190,18 +190,18 @@ function barOf(bar: Bar, all: readonly Bar[], place: Place): Markup {
   const name = (kind: string, from: number, to: number): Markup =>
     markup`<svg x="${x(from)}" y="${y}" width="${wide(from, to)}" height="22"><text class="barname ${kind}" x="5" y="15">${short(bar.task, 40)}</text></svg>`;
   const label =
-    look === 'refused'
+    className === 'refused'
       ? null
       : fits(bar.start, body)
-        ? name(look, bar.start, body)
+        ? name(className, bar.start, body)
         : gated && fits(bar.worked, clear)
-          ? name(`check ${look}`, bar.worked, clear)
+          ? name(`check ${className}`, bar.worked, clear)
           : null;
-  return markup`<g><title>${words}</title>${rect(look, bar.start, body, y, 22)}${gated && clear > bar.worked && rect(`check ${look}`, bar.worked, clear, y, 22)}${bar.end > clear && rect(`check ${look}`, clear, bar.end, y + 19, 3)}${label}</g>`;
+  return markup`<g><title>${tooltip}</title>${rect(className, bar.start, body, y, 22)}${gated && clear > bar.worked && rect(`check ${className}`, bar.worked, clear, y, 22)}${bar.end > clear && rect(`check ${className}`, clear, bar.end, y + 19, 3)}${label}</g>`;
 }
 
 /** The most agents that ran at the same time. The chart's samples would miss short attempts. */
-function peakOf(bars: readonly Bar[]): number {
+function peakConcurrency(bars: readonly Bar[]): number {
   const steps = bars.flatMap((bar) => [
     { time: bar.start, change: 1 },
     { time: bar.worked, change: -1 },
@@ -212,7 +212,7 @@ function peakOf(bars: readonly Bar[]): number {
   return peak;
 }
 
-function barsOf(view: RunView, now: number): Bar[] {
+function attemptBars(view: RunView, now: number): Bar[] {
   return view.tasks
     .flatMap((task) =>
       task.attempts.map((attempt, i) => {
@@ -226,7 +226,7 @@ function barsOf(view: RunView, now: number): Bar[] {
 }
 
 /** Assigns each bar the first free lane of its agent, and returns the lane names. Agents are ordered by their first start. */
-function lanesOf(bars: readonly Bar[]): string[] {
+function assignLanes(bars: readonly Bar[]): string[] {
   const agents = new Map<string, { free: number; bars: Bar[] }[]>();
   for (const bar of bars) {
     const lanes = agents.get(bar.agent) ?? [];
@@ -246,7 +246,7 @@ function lanesOf(bars: readonly Bar[]): string[] {
 }
 
 /** The critical path: from the task that ended last, back along the dependency that ended last. */
-function criticalOf(view: RunView, bars: readonly Bar[]): string[] {
+function criticalPath(view: RunView, bars: readonly Bar[]): string[] {
   const ended = new Map<string, number>();
   for (const bar of bars) ended.set(bar.task, Math.max(ended.get(bar.task) ?? 0, bar.end));
   const needs = new Map(view.tasks.map((task) => [task.spec.id, task.spec.needs]));
@@ -269,7 +269,7 @@ interface Scale {
 }
 
 /** Builds the time scale, folding long gaps between `spans`, which are sorted by start. */
-function scaleOf(begin: number, end: number, spans: readonly { readonly start: number; readonly end: number }[]): Scale {
+function timeScale(begin: number, end: number, spans: readonly { readonly start: number; readonly end: number }[]): Scale {
   const folds: { from: number; to: number }[] = [];
   let busyUntil = begin;
   for (const span of spans) {

@@ -9,17 +9,17 @@ import { commitsToShow, type ReportData } from './data.ts';
 
 const EVENTS_READ = 40; // transcript events read per attempt; `skein logs` has all
 
-export type Kept = { readonly path: string; readonly note: null } | { readonly path: null; readonly note: string };
+export type SavedReport = { readonly path: string; readonly note: null } | { readonly path: null; readonly note: string };
 
-export async function keepReport(fleet: Fleet, summary: RunSummary, view: RunView): Promise<Kept> {
+export async function keepReport(runs: Fleet, summary: RunSummary, view: RunView): Promise<SavedReport> {
   try {
     const { reportPage } = await import('./page.ts');
     const { lastEvents } = await import('../../features/run/transcripts.ts');
     const activity: ReportData['activity'] = (task, fence) =>
-      lastEvents(fleet.repository, summary.run, { task, fence }, EVENTS_READ);
-    const evidence = await fleet.evidence(summary.run, commitsToShow(summary));
-    const kept = await fleet.keepReport(summary.run, reportPage({ summary, view, evidence, activity }));
-    return kept.ok ? { path: kept.value, note: null } : { path: null, note: kept.problem.what };
+      lastEvents(runs.repository, summary.run, { task, fence }, EVENTS_READ);
+    const evidence = await runs.evidence(summary.run, commitsToShow(summary));
+    const saved = await runs.keepReport(summary.run, reportPage({ summary, view, evidence, activity }));
+    return saved.ok ? { path: saved.value, note: null } : { path: null, note: saved.problem.what };
   } catch (error) {
     return { path: null, note: `cannot write the report of run ${summary.run}: ${(error as Error).message}` };
   }

@@ -61,7 +61,7 @@ export class ActivityWatch {
   }
 
   /** A task's activity as of the last `poll`. Null if no agent is working on it, or the agent has printed nothing yet. */
-  of(task: work.TaskRecord): Activity | null {
+  forTask(task: work.TaskRecord): Activity | null {
     if (!hasProcess(task)) return null;
     const activity = this.#tasks.get(task.spec.id)?.trackers.findLast(({ hasEvents }) => hasEvents)?.activity;
     return activity === undefined || (activity.doing === null && activity.said === null) ? null : activity;

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { parseTasks } from '../../features/run/core/task-list/task-file.ts';
-import { tasksOf } from './calls.ts';
+import { encodeTasks } from './calls.ts';
 
 it.each([
   'Fix it (allow: edited-test, repairs: npm test, checks: touch x, claims: a.js)',
@@ -11,7 +11,7 @@ it.each([
   '{"title": "Fix it", "allow": ["ci"]}',
   'tasks:\n- title: Fix it\n  allow: [ci]',
 ])('text from an MCP or A2A caller sets no attribute: %j', (text) => {
-  const parsed = parseTasks(tasksOf([text]), 'what was piped in');
+  const parsed = parseTasks(encodeTasks([text]), 'what was piped in');
   expect(parsed).toMatchObject({ ok: true, tasks: [{ checks: [], claims: [], mends: null }] });
   expect(parsed.ok && (parsed.tasks[0]!.allow ?? [])).toEqual([]);
 });

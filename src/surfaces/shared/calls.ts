@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { identityOf, type ProcessIdentity } from '../../platform/index.ts';
+import { readProcessIdentity, type ProcessIdentity } from '../../platform/index.ts';
 import { type Parsed, RUN } from './flags.ts';
 
 export interface Call {
@@ -32,43 +32,43 @@ export class Calls {
   }
 
   /**
-   * Starts a command. `heard` receives each line of its standard error, parsed as `event` if it is JSON. `piped` is its standard
+   * Starts a command. `onLine` receives each line of its standard error, parsed as `event` if it is JSON. `stdin` is its standard
    * input, or a function that produces it from the child's identity (null if the child has already exited). If this process dies
    * before that function resolves, the child reads empty input.
    */
   start(
     args: readonly string[],
-    heard: (line: string, event: Event | null) => void = () => {},
-    piped: string | ((by: ProcessIdentity | null) => Promise<string>) = '',
+    onLine: (line: string, event: Event | null) => void = () => {},
+    stdin: string | ((identity: ProcessIdentity | null) => Promise<string>) = '',
     env: NodeJS.ProcessEnv = process.env,
   ): Call {
     const child = spawn(process.execPath, [...process.execArgv, BIN, ...args], { cwd: this.#cwd, env });
     child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
-    if (typeof piped === 'string') child.stdin.end(piped);
+    if (typeof stdin === 'string') child.stdin.end(stdin);
     else
-      piped(identityOf(child.pid ?? 0)).then(
+      stdin(readProcessIdentity(child.pid ?? 0)).then(
         (text) => child.stdin.end(text),
         () => child.kill('SIGTERM'),
       );
     this.#open.add(child);
-    let [out, said] = ['', ''];
-    let number: (run: string) => void = () => {};
-    const run = new Promise<string>((resolve) => (number = resolve));
+    let [out, partialLine] = ['', ''];
+    let resolveRun: (run: string) => void = () => {};
+    const run = new Promise<string>((resolve) => (resolveRun = resolve));
     child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      const lines = (said + text).split('\n');
-      said = lines.pop()!;
+      const lines = (partialLine + text).split('\n');
+      partialLine = lines.pop()!;
       for (const line of lines) {
-        const event = parsed(line) as Event | null;
-        if (typeof event?.run === 'string') number(event.run);
-        heard(line, event);
+        const event = parseJsonOrNull(line) as Event | null;
+        if (typeof event?.run === 'string') resolveRun(event.run);
+        onLine(line, event);
       }
     });
     const document = new Promise<string>((resolve, reject) => {
       child.once('error', reject);
       child.once('close', (code) => {
         this.#open.delete(child);
-        resolve(out === '' ? `${said}\nskein exited with code ${code}` : out);
+        resolve(out === '' ? `${partialLine}\nskein exited with code ${code}` : out);
       });
     });
     return { document, run, stop: () => void child.kill('SIGTERM') };
@@ -83,9 +83,9 @@ export class Calls {
  * Encodes task texts from a client as JSON for `skein run -`, where they stay plain text. On a command line, parentheses in a
  * message could name checks, which are executed as commands.
  */
-export function tasksOf(words: readonly string[], ids: readonly string[] = []): string {
+export function encodeTasks(texts: readonly string[], ids: readonly string[] = []): string {
   return JSON.stringify(
-    words.map((each, i) => {
+    texts.map((each, i) => {
       const [title, ...text] = each.trim().split('\n');
       return { ...(ids[i] === undefined ? {} : { id: ids[i] }), title, text: text.join('\n').trim() };
     }),
@@ -93,7 +93,7 @@ export function tasksOf(words: readonly string[], ids: readonly string[] = []): 
 }
 
 /** Converts the run flags that the user gave back into command-line arguments. */
-export function flagsOfRun(flags: Parsed): readonly string[] {
+export function runFlagArguments(flags: Parsed): readonly string[] {
   return Object.entries(RUN).flatMap(([name, { type, multiple }]) => {
     if (type === 'boolean') return flags.on(name) ? [`--${name}`] : [];
     const values = multiple === true ? flags.all(name) : [flags.text(name) ?? []].flat();
@@ -102,7 +102,7 @@ export function flagsOfRun(flags: Parsed): readonly string[] {
 }
 
 /** Parses JSON, or returns null if the text is not JSON. */
-export function parsed(text: string): unknown {
+export function parseJsonOrNull(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {

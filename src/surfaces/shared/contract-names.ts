@@ -4,14 +4,14 @@ import { hint } from './nearest.ts';
 
 /** The type that `word` names: a full type, or the name in it, such as `ticket` for `shop.event.ticket.v1`. */
 export function typeNamed(word: string, types: readonly string[], role: string): Outcome<string> {
-  const matches = types.includes(word) ? [word] : types.filter((type) => nameOf(type) === word);
+  const matches = types.includes(word) ? [word] : types.filter((type) => contractShortName(type) === word);
   if (matches.length === 1) return { ok: true, value: matches[0]! };
   const what =
-    matches.length === 0 ? `"${word}" is not ${role}${hint(word, [...types, ...types.map(nameOf)])}` : `"${word}" is ambiguous`;
+    matches.length === 0 ? `"${word}" is not ${role}${hint(word, [...types, ...types.map(contractShortName)])}` : `"${word}" is ambiguous`;
   const details = matches.length === 0 ? types : matches;
   return { ok: false, problem: { kind: 'usage', what, details, next: details.length > 0 ? 'name one of these contracts' : '' } };
 }
 
-export function nameOf(type: string): string {
+export function contractShortName(type: string): string {
   return type.split('.')[2]!;
 }

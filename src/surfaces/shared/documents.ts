@@ -1,5 +1,5 @@
 /** The JSON documents of operations, which the CLI prints and MCP tools return. */
-import type { DeskAnswer } from '../../features/mesh/index.ts';
+import type { MeshCommandReply } from '../../features/mesh/index.ts';
 import type { RunRow } from '../../features/run/index.ts';
 import type { Explained, OrderedHalt, Verification } from '../../operations/index.ts';
 import type { Learned } from '../../operations/memory/learn.ts';
@@ -42,7 +42,7 @@ export function noMemoriesDocument(home: string): object {
   return { schema: 'skein.memory-empty.v1', home };
 }
 
-export function meshDocument(request: string, { ok, says, data = null, next = '', synthetic = false }: DeskAnswer): object {
+export function meshDocument(request: string, { ok, says, data = null, next = '', synthetic = false }: MeshCommandReply): object {
   return { schema: `skein.mesh-${request}.v1`, ok, synthetic, says: says.map(({ text }) => text), data, next };
 }
 

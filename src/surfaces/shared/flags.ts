@@ -250,7 +250,7 @@ export interface Parsed {
 }
 
 /** Checks a command line against everything that its flags declare. With `--help`, only the syntax is checked. */
-export function parseFlags(command: string, args: readonly string[], flags: Flags, wordsMax: number): Outcome<Parsed> {
+export function parseFlags(command: string, args: readonly string[], flags: Flags, argumentsMax: number): Outcome<Parsed> {
   const known = { ...flags, ...COMMON };
   const options = Object.fromEntries(
     Object.entries(known).map(([name, flag]) => [
@@ -271,7 +271,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     const flag = Object.hasOwn(known, token.name) ? known[token.name] : undefined;
     if (flag === undefined) {
       const word = args[token.index]!;
-      if (wordsMax > 0 && /^-\.?\d/.test(word))
+      if (argumentsMax > 0 && /^-\.?\d/.test(word))
         return usage(
           `skein ${command} has no flag ${word}; to pass it as an argument, put it last, after --`,
           `skein help ${command}`,
@@ -289,8 +289,8 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'remove one of them');
     seen.add(token.name);
   }
-  if (positionals.length > wordsMax) {
-    const extra = positionals[wordsMax]!;
+  if (positionals.length > argumentsMax) {
+    const extra = positionals[argumentsMax]!;
     return usage(`unexpected argument "${extra}" for skein ${command}`, `skein help ${command}`);
   }
   const given = new Map(Object.entries(values).map(([name, value]) => [name, [value].flat().map(String)]));

@@ -21,12 +21,12 @@ export interface HeldTasks {
  * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument and no such run exists,
  * since task ids can be numbers too.
  */
-export async function heldTasks(fleet: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
+export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
   const first = runNumber(words[0] ?? '');
-  const isRun = first.ok && (words.length > 1 || (await fleet.list()).some((row) => row.run === first.value));
-  const run = await chosenRun(fleet, isRun ? words[0] : undefined);
+  const isRun = first.ok && (words.length > 1 || (await runs.list()).some((row) => row.run === first.value));
+  const run = await chosenRun(runs, isRun ? words[0] : undefined);
   if (!run.ok) return run;
-  const read = await fleet.read(run.value);
+  const read = await runs.read(run.value);
   if (!read.ok) return read;
   const { view } = read.value;
   const ids = [...new Set(words.slice(isRun ? 1 : 0))];

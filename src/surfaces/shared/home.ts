@@ -7,17 +7,17 @@ import type { Parsed } from './flags.ts';
 import type { Surface } from './surface.ts';
 
 /** The absolute path of the state directory. With `create`, it need not exist yet. */
-export function homeOf(flags: Parsed, surface: Surface, { create = false } = {}): Outcome<string> {
+export function resolveHome(flags: Parsed, surface: Surface, { create = false } = {}): Outcome<string> {
   return locateHome({ cwd: surface.cwd, env: surface.env, home: flags.text('home'), create });
 }
 
 /** The halts, ledgers and runs of the state directory, which may be outside any git repository. */
 export function openState(flags: Parsed, surface: Surface, { create = false, isForRun = false } = {}): Promise<Outcome<Fleet>> {
-  return openDirectory({ ...locationOf(flags, surface), create }, isForRun || namesRun(flags.text('run') ?? flags.words[0]));
+  return openDirectory({ ...locationFromFlags(flags, surface), create }, isForRun || namesRun(flags.text('run') ?? flags.words[0]));
 }
 
 /** The `Location` that the flags and the environment describe, without cluster settings. */
-export function locationOf(flags: Parsed, { cwd, env, openFleet }: Surface): Location {
+export function locationFromFlags(flags: Parsed, { cwd, env, openFleet }: Surface): Location {
   return { cwd, env, home: flags.text('home'), hasRuns: flags.text('home') === null, openRepository: openFleet };
 }
 

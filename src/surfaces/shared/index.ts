@@ -24,9 +24,9 @@ export {
   problemDocument,
   type Reply,
   skeinFile,
-  styleOf,
+  streamStyle,
 } from './surface.ts';
-export { type Call, Calls, parsed, tasksOf, flagsOfRun } from './calls.ts';
+export { type Call, Calls, parseJsonOrNull, encodeTasks, runFlagArguments } from './calls.ts';
 export {
   ACCESS,
   HOME,
@@ -95,31 +95,31 @@ export {
   money,
   costAmount,
 } from './terminal.ts';
-export { authorityOf, hasToken } from './token.ts';
-export { homeOf, locationOf, openState, isHomeNamed } from './home.ts';
+export { formatAuthority, hasToken } from './token.ts';
+export { resolveHome, locationFromFlags, openState, isHomeNamed } from './home.ts';
 export { parseExactJson } from './exact-json.ts';
-export { nameOf, typeNamed } from './contract-names.ts';
+export { contractShortName, typeNamed } from './contract-names.ts';
 export { hint } from './nearest.ts';
 export {
   iso,
-  endOf,
-  haltWords,
-  verdictOf,
+  liftCommand,
+  formatHalt,
+  verdictDocument,
   planDocument,
-  taskOf,
-  costOf,
+  taskDocument,
+  attemptCost,
   summarise,
-  attemptsMost,
-  findingOf,
-  swarmIn,
+  maxAttemptCount,
+  findingDocument,
+  estimateSwarm,
 } from './summary.ts';
-export { readRun, type Read } from './reading.ts';
+export { readRun, type RunStatus } from './reading.ts';
 export {
   costText,
-  goesOn,
-  standingOf,
+  continueCommands,
+  landedStatusText,
   tipVerdicts,
-  whenLeft,
+  unfinishedText,
   type Task,
   type Verdict,
   outcomeText,

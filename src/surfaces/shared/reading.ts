@@ -3,28 +3,28 @@ import type { Fleet } from '../../operations/repo/index.ts';
 import type { HaltRow, Outcome } from '../../platform/index.ts';
 import type { RunReading } from '../../features/run/index.ts';
 import type { RunSummary } from './schema.ts';
-import { summarise, swarmIn } from './summary.ts';
+import { summarise, estimateSwarm } from './summary.ts';
 import type { Surface } from './surface.ts';
 
-export interface Read {
+export interface RunStatus {
   readonly reading: RunReading;
   readonly summary: RunSummary;
   /** All active halts of the state directory, including those that do not cover this run. */
   readonly halts: readonly HaltRow[];
 }
 
-export async function readRun(fleet: Fleet, run: string, surface: Pick<Surface, 'now' | 'versions'>): Promise<Outcome<Read>> {
-  const found = await fleet.read(run);
+export async function readRun(runs: Fleet, run: string, surface: Pick<Surface, 'now' | 'versions'>): Promise<Outcome<RunStatus>> {
+  const found = await runs.read(run);
   if (!found.ok) return found;
   const reading = found.value;
   const { phase } = reading.view.run;
   const interrupted = reading.state === 'stored' && phase !== 'finished' && phase !== 'stopped';
   const now = reading.state === 'live' ? surface.now() : reading.asOf;
-  const report = await fleet.reportOf(run);
-  const swarm = await swarmIn(reading.view);
+  const report = await runs.reportOf(run);
+  const swarm = await estimateSwarm(reading.view);
   const { versions } = surface;
-  const held = await fleet.halts();
-  const halts = held.ok ? held.value : [];
+  const activeHalts = await runs.halts();
+  const halts = activeHalts.ok ? activeHalts.value : [];
   const context = { versions, now, failOnOpen: false, agentsFound: [], notes: [], report, swarm, interrupted, halts };
   return { ok: true, value: { reading, summary: summarise(reading.view, context), halts } };
 }

@@ -4,12 +4,12 @@
  */
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
-import { waitingIn } from '../../features/flow/approval-store.ts';
+import { pendingApprovals } from '../../features/flow/approval-store.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
 import type { Deployment, StoredApprovals } from '../../operations/index.ts';
 import { failure, unwrap } from '../../platform/problem.ts';
 import { heldTasks } from './held-tasks.ts';
-import { iso, taskOf } from './summary.ts';
+import { iso, taskDocument } from './summary.ts';
 
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
@@ -32,7 +32,7 @@ export async function readReview(deployment: Deployment, words: readonly string[
   if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
     return { run: null, tasks: [], held: [], named: words.length > 0, messages };
   const { run, named, tasks: records } = unwrap(await heldTasks(runs, words));
-  const tasks = records.map((task) => taskOf(run, task));
+  const tasks = records.map((task) => taskDocument(run, task));
   const changes = tasks.map(({ attempts }) => attempts.at(-1)!.change!);
   const { diffs } = await runs.evidence(run, changes);
   const held = tasks.map(({ id, title, attempts, needsReview = [], flagged, verdicts }, i) => {
@@ -52,7 +52,7 @@ export function reviewDocument({ run, held, messages }: Review): object {
 function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly string[]) {
   const command = (verb: string, id: string): string => ['skein', verb, id, ...flags].join(' ');
   try {
-    const approvals = waitingIn(flows).map((request) => ({
+    const approvals = pendingApprovals(flows).map((request) => ({
       ...request,
       requestedAt: iso(request.requestedAt),
       approve: command('approve', request.id),

@@ -3,7 +3,7 @@ import type { DirectoryStatus, Flows, HostsStatus, Status } from '../../operatio
 import type { HaltRow } from '../../platform/index.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { type Activity, ActivityWatch } from './agent-activity.ts';
-import { type Read, readRun } from './reading.ts';
+import { type RunStatus, readRun } from './reading.ts';
 import { iso } from './summary.ts';
 import type { Surface } from './surface.ts';
 
@@ -18,7 +18,7 @@ export async function statusDocument(status: Status, surface: Surface): Promise<
   return { schema: 'skein.home-status.v1', halts: hosts!.halts.map(withIsoTime), ...hostFields(hosts!) };
 }
 
-export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: Read): { readonly agents: readonly Activity[] } {
+export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: RunStatus): { readonly agents: readonly Activity[] } {
   const { reading, summary, halts } = read;
   const processes = reading.processes.map(({ task, pid, command, startedAt, memoryBytes }) => ({
     task,
@@ -29,7 +29,7 @@ export function runStatusDocument({ runs, hosts }: DirectoryStatus, read: Read):
   }));
   const disk = { usedBytes: reading.disk.usedBytes ?? 'unknown', freeBytes: reading.disk.freeBytes ?? 'unknown' };
   const head = { schema: 'skein.status.v1', state: reading.state, asOf: iso(reading.asOf), halts: halts.map(withIsoTime) };
-  const document = { ...head, processes, agents: agentsOf(runs.repository, read), disk, summary };
+  const document = { ...head, processes, agents: agentActivities(runs.repository, read), disk, summary };
   return { ...document, ...(hosts && hostFields(hosts)) };
 }
 
@@ -48,11 +48,11 @@ function withIsoTime(halt: HaltRow): object {
 }
 
 /** For each task that has not landed: what its agent is doing now, or else its last message. */
-function agentsOf(repository: string, { reading: { view, state } }: Read): Activity[] {
+function agentActivities(repository: string, { reading: { view, state } }: RunStatus): Activity[] {
   const watch = new ActivityWatch(repository, view.run.spec.run);
   watch.poll(view);
   return view.tasks.flatMap((task): Activity[] => {
-    const activity = watch.of(task);
+    const activity = watch.forTask(task);
     if (activity !== null) return [state === 'live' ? activity : { ...activity, doing: null }];
     const { fence = 0, said = '' } = task.attempts.at(-1) ?? {};
     return task.state === 'landed' || said === '' ? [] : [{ task: task.spec.id, fence, role: 'agent', doing: null, said }];

@@ -50,7 +50,7 @@ export function checkStatusText(status: string): string {
 }
 
 /** The commands that continue a run, in order. Empty after a permanent halt. */
-export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[] {
+export function continueCommands({ run, halts, exit, reason, tasks }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
   // After a limit, a plain resume would hit it again, so use the command with a higher limit from the exit explanation.
   const [higher = `skein resume ${run}`] = /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
@@ -62,12 +62,12 @@ export function goesOn({ run, halts, exit, reason, tasks }: RunSummary): string[
 }
 
 /** The status text for a task that was still unfinished when its run stopped. */
-export function whenLeft(summary: RunSummary): string {
-  return goesOn(summary).length > 0 ? 'continues with skein resume' : 'killed: cannot be resumed';
+export function unfinishedText(summary: RunSummary): string {
+  return continueCommands(summary).length > 0 ? 'continues with skein resume' : 'killed: cannot be resumed';
 }
 
 /** Describes a landed task: whether it is verified, and which reasons for review were approved or allowed. */
-export function standingOf({ completion = '', accepted = [], approvedBy }: Task): string {
+export function landedStatusText({ completion = '', accepted = [], approvedBy }: Task): string {
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
   if (approvedBy !== undefined) return `${completion}; approved by ${approvedBy}${kinds === '' ? '' : ` (${kinds})`}`;
   return kinds === '' ? completion : `${completion}; allowed in advance (${kinds})`;

@@ -3,22 +3,22 @@
  * figures are reported as `unknown`, not estimated. In check results, `green` means passed and `red` failed.
  */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
-import { endOf, haltWords } from '../../operations/halt-text.ts';
+import { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
-import { estimateIn } from '../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/completion.ts';
 import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
 
-export { endOf, haltWords } from '../../operations/halt-text.ts';
+export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 
 const FAILURE_MAX = 1000; // characters of an agent's error; the run keeps the full output
 
-export interface Context {
+export interface SummaryContext {
   readonly versions: RunSummary['versions'];
   readonly now: number;
   readonly failOnOpen: boolean;
@@ -34,10 +34,10 @@ export interface Context {
   readonly halts?: readonly HaltRow[];
 }
 
-export function summarise(view: RunView, context: Context): RunSummary {
+export function summarise(view: RunView, context: SummaryContext): RunSummary {
   const { run } = view;
   const { spec } = run;
-  const halts = haltsOf(view, context.halts ?? []);
+  const halts = haltsCoveringRun(view, context.halts ?? []);
   const stoppedIt = ({ id }: HaltRow | RunSummary['halts'][number]): boolean => run.detail.startsWith(`${id} `);
   const halt = run.phase === 'stopped' ? (halts.find(stoppedIt) ?? halts[0]) : undefined;
   return {
@@ -57,39 +57,39 @@ export function summarise(view: RunView, context: Context): RunSummary {
     durationMs: Math.max(0, (run.endedAt ?? context.now) - run.startedAt),
     sittings: run.sittings,
     sandbox: spec.sandbox,
-    limits: limitsOf(spec.limits),
-    agents: spec.agents.map(agentOf),
+    limits: limitsDocument(spec.limits),
+    agents: spec.agents.map(agentDocument),
     agentsFound: context.agentsFound.map(({ name, command }) => ({ name, command })),
     checks: spec.checks.map(({ name, command, kind, source }) => ({ name, command, kind, source })),
     baseline:
       run.baseline === null
         ? null
         : {
-            verdicts: run.baseline.verdicts.map(verdictOf),
+            verdicts: run.baseline.verdicts.map(verdictDocument),
             unstable: [...run.baseline.unstable],
             serial: run.baseline.serial,
             notes: [...run.baseline.notes],
-            ...listed('unusable', run.baseline.unusable),
+            ...optionalList('unusable', run.baseline.unusable),
           },
     cost: {
       currency: 'USD',
       spent: run.spent,
-      ...estimateIn(Object.values(run.used ?? {})),
+      ...estimateFlag(Object.values(run.used ?? {})),
       total: run.unknownCosts > 0 ? 'unknown' : run.spent,
       unknownAttempts: run.unknownCosts,
       cap: spec.limits.costMax,
     },
-    used: usedBy(view),
+    used: usageByAgent(view),
     alerts: (run.alerts ?? []).map(({ labels: _labels, at, ...alert }) => ({ ...alert, at: iso(at) })),
     halts,
     landed: run.landed,
-    tasks: view.tasks.map((task) => taskOf(spec.run, task)),
+    tasks: view.tasks.map((task) => taskDocument(spec.run, task)),
     swarm: swarmDocument(context.swarm ?? null),
-    probes: view.probes.map(probeOf),
-    ...listed('remembered', view.memory?.remembered),
+    probes: view.probes.map(probeDocument),
+    ...optionalList('remembered', view.memory?.remembered),
     notes: [...context.notes, ...(view.memory?.notes ?? [])],
     report: context.report ?? null,
-    exit: halt === undefined ? exitOf(view, context) : { code: 3, why: haltWords(halt) },
+    exit: halt === undefined ? exitStatus(view, context) : { code: 3, why: formatHalt(halt) },
   };
 }
 
@@ -97,7 +97,7 @@ export function summarise(view: RunView, context: Context): RunSummary {
  * The exit code and its explanation. 0: done. 1: a task from the user is not done. 3: stopped by a limit or a halt. 4: the checks
  * or the agent cannot run.
  */
-export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
+export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
   const missing = tasks.filter((task) => task.spec.given && task.state !== 'landed');
   if (run.reason === 'baseline-failed' && ((run.tipBaseline ?? run.baseline)?.unusable ?? []).length > 0) {
@@ -107,14 +107,14 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
       'If a task is meant to repair a check, add (repairs: CHECK) to it; --allow unusable-check runs without that check.';
     return { code: paid ? 1 : 4, why: `${what}. ${run.detail} ${ways}` };
   }
-  if (run.reason === 'baseline-failed') return { code: 4, why: because(run, 'the checks could not run on the starting commit') };
+  if (run.reason === 'baseline-failed') return { code: 4, why: withDetail(run, 'the checks could not run on the starting commit') };
   if (context.interrupted) return { code: 1, why: `the run's process died; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && (run.reason === 'budget' || run.reason === 'time'))
-    return { code: 3, why: run.reason === 'budget' ? moneyEnded(run) : timeEnded(run) };
+    return { code: 3, why: run.reason === 'budget' ? costLimitText(run) : timeLimitText(run) };
   if (run.phase === 'stopped' && run.reason === 'limit')
-    return { code: 3, why: because(run, `stopped by a limit${run.baseline === null ? ' during the baseline checks' : ''}`) };
+    return { code: 3, why: withDetail(run, `stopped by a limit${run.baseline === null ? ' during the baseline checks' : ''}`) };
   if (run.phase === 'stopped' && run.reason === 'agent-failing')
-    return { code: 4, why: `${because(run, 'stopped')}; fix the agent, then run skein resume ${run.spec.run}` };
+    return { code: 4, why: `${withDetail(run, 'stopped')}; fix the agent, then run skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'quota')
     return { code: 3, why: `${run.detail}; when the quota resets, run skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'login')
@@ -122,11 +122,11 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
   // Killed, but not by the user: by a halt that has since been lifted, or because the halt record was unreadable.
   if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
-    return { code: 3, why: `${because(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
+    return { code: 3, why: `${withDetail(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'landing-refused')
     return {
       code: 1,
-      why: `${because(run, 'nothing more could land')}; resolve that, then run skein resume ${run.spec.run}`,
+      why: `${withDetail(run, 'nothing more could land')}; resolve that, then run skein resume ${run.spec.run}`,
     };
   const held = tasks.filter(({ state }) => state === 'held').map(({ spec }) => spec.id);
   const asking = tasks.filter(({ state }) => state === 'needs-input');
@@ -148,7 +148,7 @@ export function exitOf(view: RunView, context: Pick<Context, 'failOnOpen' | 'int
     return { code: 3, why: `stopped by a limit: ${limited[0]!.detail}` };
   if (missing.length > 0) return { code: 1, why: notDoneText(missing) };
   if (run.phase === 'stopped')
-    return { code: 1, why: because(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
+    return { code: 1, why: withDetail(run, `stopped (${stopReasonText(run.reason)}) before it finished`) };
   if (context.failOnOpen) {
     // A task that Skein found and no agent attempted is only a suggestion, unless it is for a failing check (the goal `red`).
     const offered = ({ spec, attempts }: work.TaskRecord): boolean =>
@@ -178,16 +178,16 @@ function notDoneText(tasks: readonly work.TaskRecord[]): string {
   return `${tasks.length} ${tasks.length === 1 ? 'task is' : 'tasks are'} not done: ${tasks.map(({ spec }) => spec.id).join(', ')}`;
 }
 
-function moneyEnded(run: work.RunRecord): string {
+function costLimitText(run: work.RunRecord): string {
   const { costMax } = run.spec.limits;
   const more =
     costMax === null
       ? ''
       : `; continue with skein resume ${run.spec.run} --max-cost ${Math.max(1, Math.ceil((2 * costMax) / 1e6))} --yes`;
-  return `${because(run, 'stopped by the cost limit')}${more}`;
+  return `${withDetail(run, 'stopped by the cost limit')}${more}`;
 }
 
-function timeEnded(run: work.RunRecord): string {
+function timeLimitText(run: work.RunRecord): string {
   const { limits, run: id } = run.spec;
   const minutes = run.baseline === null ? 'none' : Math.max(1, Math.ceil((2 * limits.wallTime) / 60_000));
   const during =
@@ -195,7 +195,7 @@ function timeEnded(run: work.RunRecord): string {
   return `stopped by the time limit of ${formatDuration(limits.wallTime)}${during}; continue with skein resume ${id} --max-minutes ${minutes} --yes`;
 }
 
-function because(run: work.RunRecord, otherwise: string): string {
+function withDetail(run: work.RunRecord, otherwise: string): string {
   return run.detail === '' ? otherwise : `${otherwise}: ${run.detail}`;
 }
 
@@ -217,8 +217,8 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
     makespanMs: Math.round(plan.makespanMs),
     sequentialMs: Math.round(plan.sequentialMs),
     criticalPath: [...plan.criticalPath],
-    limits: limitsOf(spec.limits),
-    attemptsMost: attemptsMost(prepared),
+    limits: limitsDocument(spec.limits),
+    attemptsMost: maxAttemptCount(prepared),
     costCap: spec.limits.costMax ?? 'unknown',
     tasks: plan.tasks.map((task) => ({
       id: task.id,
@@ -228,28 +228,28 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
       needs: [...task.needs],
       claims: [...task.claims],
       checks: [...task.checks],
-      ...listed('allow', allowed.get(task.id)),
+      ...optionalList('allow', allowed.get(task.id)),
       ...(directories.get(task.id) === undefined ? {} : { directory: directories.get(task.id)! }),
       startMs: Math.round(task.start),
       finishMs: Math.round(task.finish),
       critical: task.critical,
-      ...listed('capabilities', required.get(task.id)),
+      ...optionalList('capabilities', required.get(task.id)),
       ...(task.route === undefined ? {} : { route: task.route }),
     })),
     commands: prepared.commands.map(({ what, name, command, source }) => ({ what, name, command, source })),
-    agents: spec.agents.map(agentOf),
-    ...(spec.reviewer === undefined ? {} : { reviewer: agentOf(spec.reviewer) }),
+    agents: spec.agents.map(agentDocument),
+    ...(spec.reviewer === undefined ? {} : { reviewer: agentDocument(spec.reviewer) }),
     ...(routing === undefined ? {} : { routing: { strategy: routing.strategy, senior: routing.senior?.agent ?? null } }),
-    ...listed('allow', spec.allow),
+    ...optionalList('allow', spec.allow),
     ...(spec.access === undefined ? {} : { access: spec.access }),
-    ...listed('passEnv', spec.passEnv),
+    ...optionalList('passEnv', spec.passEnv),
     agentsFound: prepared.agentsFound.map(({ name, command }) => ({ name, command })),
     notes: [...prepared.notes],
   };
 }
 
 /** An upper bound on the number of paid attempts, not counting repeats after merge conflicts. */
-export function attemptsMost(prepared: Prepared): number {
+export function maxAttemptCount(prepared: Prepared): number {
   const { tasks, limits, routing } = prepared.spec;
   const escalations = routing?.senior === undefined ? 0 : tasks.filter(({ agent }) => agent === null).length;
   return tasks.length * limits.attemptsMax + escalations;
@@ -260,14 +260,14 @@ export function commandLine(argv: readonly string[]): string {
   return argv.map(shellWord).join(' ');
 }
 
-function limitsOf(limits: work.Limits): RunSummary['limits'] {
+function limitsDocument(limits: work.Limits): RunSummary['limits'] {
   // Report the limits that the user set, without the host's details on sharing and remote slots.
   const { wallTime, agentsShared: _, agentsElsewhere: __, ...rest } = limits;
   return { ...rest, wallTimeMs: wallTime };
 }
 
 /** The halts that cover the whole run, or its agents while it has unfinished tasks. */
-function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
+function haltsCoveringRun({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
   const { spec } = run;
   const over = tasks.every(({ state }) => state === 'landed' || state === 'open' || state === 'failed');
   const parts = over ? [] : spec.agents.flatMap(({ name, scopes = [] }) => [`agent/${name}`, ...scopes]);
@@ -276,12 +276,12 @@ function haltsOf({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary
     .filter(({ scope }) => run.phase !== 'finished' && scopes.has(scope))
     .map((row) => {
       const { id, scope, level, by, reason } = row;
-      return { id, scope, level, by, reason, ends: endOf(row) };
+      return { id, scope, level, by, reason, ends: liftCommand(row) };
     });
 }
 
 /** The usage per agent. The cost is `unknown` if any attempt's is, and so are tokens that were never reported. */
-function usedBy({ run, tasks }: RunView): RunSummary['used'] {
+function usageByAgent({ run, tasks }: RunView): RunSummary['used'] {
   const attempts = tasks
     .flatMap((task) => task.attempts)
     .filter(({ endedAt, editedBy, automatic }) => endedAt !== null && editedBy === undefined && automatic !== true);
@@ -296,19 +296,19 @@ function usedBy({ run, tasks }: RunView): RunSummary['used'] {
   });
 }
 
-function agentOf(agent: work.AgentSpec): RunSummary['agents'][number] {
+function agentDocument(agent: work.AgentSpec): RunSummary['agents'][number] {
   const { name, kind, argv, attemptPrice } = agent;
   return { name, kind, command: commandLine(argv), attemptPrice: attemptPrice ?? 'unknown' };
 }
 
-export function verdictOf(verdict: work.VerdictSummary): RunSummary['tasks'][number]['verdicts'][number] {
+export function verdictDocument(verdict: work.VerdictSummary): RunSummary['tasks'][number]['verdicts'][number] {
   const { check, status, cause, passed, failed, skipped, findings, durationMs, cached } = verdict;
   return { check, status, cause, passed, failed, skipped, findings, durationMs, cached };
 }
 
 /** Estimates whether concurrent agents would help. Only for runs that looked for work, because it loads the planner. */
-export async function swarmIn(view: RunView): Promise<SwarmView | null> {
-  return view.probes.length === 0 ? null : (await import('../../features/run/swarm.ts')).swarmOf(view);
+export async function estimateSwarm(view: RunView): Promise<SwarmView | null> {
+  return view.probes.length === 0 ? null : (await import('../../features/run/swarm.ts')).estimateParallelism(view);
 }
 
 function swarmDocument(swarm: SwarmView | null): RunSummary['swarm'] {
@@ -317,7 +317,7 @@ function swarmDocument(swarm: SwarmView | null): RunSummary['swarm'] {
   return { worth, why, criticalPath: [...criticalPath], makespanMs, sequentialMs };
 }
 
-function probeOf(probe: work.ProbeRecord): RunSummary['probes'][number] {
+function probeDocument(probe: work.ProbeRecord): RunSummary['probes'][number] {
   const { spec, state, detail, result } = probe;
   return {
     name: spec.name,
@@ -326,7 +326,7 @@ function probeOf(probe: work.ProbeRecord): RunSummary['probes'][number] {
     state,
     detail,
     durationMs: result?.durationMs ?? null,
-    findings: (result?.findings ?? []).map(findingOf),
+    findings: (result?.findings ?? []).map(findingDocument),
     more: result?.more ?? 0,
     measures: (result?.measures ?? []).map(({ name, value, unit, text }) => ({ name, value, unit, text })),
     notes: [...(result?.notes ?? [])],
@@ -334,7 +334,7 @@ function probeOf(probe: work.ProbeRecord): RunSummary['probes'][number] {
   };
 }
 
-export function findingOf({
+export function findingDocument({
   kind,
   title,
   detail,
@@ -346,11 +346,11 @@ export function findingOf({
 }
 
 /** An attempt's cost, or null if it is unknown. It is 0 until the agent's process starts. */
-export function costOf({ state }: work.TaskRecord, { cost, endedAt }: work.AttemptRecord): number | null {
+export function attemptCost({ state }: work.TaskRecord, { cost, endedAt }: work.AttemptRecord): number | null {
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }
 
-export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][number] {
+export function taskDocument(run: string, task: work.TaskRecord): RunSummary['tasks'][number] {
   const { spec } = task;
   const next = nextStep(run, task);
   const { said = '' } = task.attempts.findLast(({ outcome }) => outcome === task.state) ?? task.attempts.at(-1) ?? {};
@@ -380,8 +380,8 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
       startedAt: iso(attempt.startedAt),
       endedAt: attempt.endedAt === null ? null : iso(attempt.endedAt),
       durationMs: attempt.durationMs,
-      cost: costOf(task, attempt) ?? 'unknown',
-      ...estimateIn([attempt]),
+      cost: attemptCost(task, attempt) ?? 'unknown',
+      ...estimateFlag([attempt]),
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
@@ -393,15 +393,15 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
       filesTotal: attempt.filesTotal,
       files: attempt.files.map(({ path, status, added, removed, binary }) => ({ path, status, added, removed, binary })),
     })),
-    verdicts: task.verdicts.map(verdictOf),
-    ...(task.state === 'landed' ? landingOf(task) : {}),
+    verdicts: task.verdicts.map(verdictDocument),
+    ...(task.state === 'landed' ? landingFields(task) : {}),
     ...(said === '' ? {} : { lastMessage: said }),
-    ...listed('needsReview', task.needsReview),
-    ...listed('flagged', task.attempts.findLast(({ outcome }) => outcome === task.state)?.flagged),
+    ...optionalList('needsReview', task.needsReview),
+    ...optionalList('flagged', task.attempts.findLast(({ outcome }) => outcome === task.state)?.flagged),
     ...(task.regenerated === undefined ? {} : { regenerated: { ...task.regenerated, files: [...task.regenerated.files] } }),
-    ...listed('flaky', task.flaky),
-    ...listed('capabilities', spec.capabilities),
-    ...listed(
+    ...optionalList('flaky', task.flaky),
+    ...optionalList('capabilities', spec.capabilities),
+    ...optionalList(
       'messages',
       task.messages?.map(({ from, by, text, at }) => ({ from, by, text, at: iso(at) })),
     ),
@@ -413,7 +413,7 @@ export function taskOf(run: string, task: work.TaskRecord): RunSummary['tasks'][
   };
 }
 
-function landingOf({
+function landingFields({
   verdicts,
   verifiedBy = [],
   newTests,
@@ -426,15 +426,15 @@ function landingOf({
     ...(checkedAs == null ? {} : { checkedAs }),
     verified: verifiedBy.length > 0,
     verifiedBy: [...verifiedBy],
-    ...listed('newTests', newTests),
+    ...optionalList('newTests', newTests),
     completion: completionText(verdicts, verifiedBy, newTests),
-    ...listed('accepted', accepted),
+    ...optionalList('accepted', accepted),
     ...(approvedBy === undefined ? {} : { approvedBy }),
   };
 }
 
 /** An object with this one field, or an empty object if the list is empty. */
-function listed<K extends string, T>(key: K, items: readonly T[] = []): Partial<Record<K, T[]>> {
+function optionalList<K extends string, T>(key: K, items: readonly T[] = []): Partial<Record<K, T[]>> {
   return items.length === 0 ? {} : ({ [key]: [...items] } as Record<K, T[]>);
 }
 

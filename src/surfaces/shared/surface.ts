@@ -44,7 +44,7 @@ export function wantsJson(surface: Surface, flag: boolean): boolean {
   return flag || !surface.stdout.isTTY;
 }
 
-export function styleOf(surface: Surface, stream: Terminal): Style {
+export function streamStyle(surface: Surface, stream: Terminal): Style {
   return styleFor(stream, surface.env, surface.platform);
 }
 
@@ -53,7 +53,7 @@ export function emit(surface: Surface, json: boolean, document: unknown, lines: 
   if (json) writeDocument(surface, document);
   const stream = json ? surface.stderr : surface.stdout;
   // If both streams are terminals, the text would only repeat the JSON.
-  if (!json || (stream.isTTY && !surface.stdout.isTTY)) stream.write(`${lines(styleOf(surface, stream)).join('\n')}\n`);
+  if (!json || (stream.isTTY && !surface.stdout.isTTY)) stream.write(`${lines(streamStyle(surface, stream)).join('\n')}\n`);
 }
 
 function writeDocument(surface: Surface, document: unknown): void {
@@ -98,7 +98,7 @@ export function fail(surface: Surface, json: boolean, given: Problem, more: Pick
   const problem = { ...problemDocument(given), ...more };
   if (json) writeDocument(surface, problem);
   if (!json || (surface.stderr.isTTY && !surface.stdout.isTTY)) {
-    const style = styleOf(surface, surface.stderr);
+    const style = streamStyle(surface, surface.stderr);
     const lines = [
       `${style.paint('alarm', 'skein:')} ${clean(problem.what)}`,
       ...problem.details.map((line) => `  ${clean(line)}`),

@@ -2,12 +2,12 @@
 import { clean } from './terminal.ts';
 
 export function titleBeside(id: string, title: string): string {
-  const words = (text: string): string =>
+  const slugify = (text: string): string =>
     text
       .toLowerCase()
       .replaceAll(/[^\p{L}\p{N}]+/gu, '-')
       .replaceAll(/^-|-$/g, '');
-  const slug = words(title);
+  const slug = slugify(title);
   // An id made from a long title has only its beginning, so that title is still shown.
-  return slug === words(id) ? '' : clean(title);
+  return slug === slugify(id) ? '' : clean(title);
 }

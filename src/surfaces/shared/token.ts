@@ -8,6 +8,6 @@ export function hasToken({ authorization = '' }: IncomingHttpHeaders, token: str
 }
 
 /** Formats `host:port` as in a URL or a `Host` header, with an IPv6 address in brackets. */
-export function authorityOf(host: string, port: number): string {
+export function formatAuthority(host: string, port: number): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }

@@ -12,9 +12,9 @@ import { HostAlerts } from '../../../src/platform/host-alerts.ts';
 import { type Alert, ALERT_INTERVAL } from '../../../src/core/governance/index.ts';
 import { FLOOD } from '../../../src/core/host/index.ts';
 import type { Id } from '../../../src/core/kernel/index.ts';
-import type { Room } from '../../../src/core/ports/index.ts';
+import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, makeEnvelope } from '../../../src/core/protocol/index.ts';
-import { exposition, Metrics, readLedger } from '../../../src/runtime/embedded/index.ts';
+import { formatPrometheus, Metrics, readLedger } from '../../../src/runtime/embedded/index.ts';
 import { Note, Say } from '../../runtime/bus/terms.ts';
 import { Go, Order, type SmallHost, SmallWorld } from '../host/world.ts';
 
@@ -95,7 +95,7 @@ it('says how many were turned away in a flood, while control gets through', () =
   const control = host.tell(world.say(host, Go, data, { priority: 0 }));
   const shed = metrics.sums()['skein_host_shed_messages_total']!;
   expect(shed).toBe(2 * FLOOD.messagesMin);
-  expect(exposition(metrics.read())).toContain(`skein_host_shed_messages_total ${shed}\n`);
+  expect(formatPrometheus(metrics.read())).toContain(`skein_host_shed_messages_total ${shed}\n`);
   expect(interval()).toEqual(['flood firing']);
   expect(told[0]!.detail).toContain(`${shed} low-priority messages were shed`);
   expect(control.refusal).toBeNull();
@@ -104,13 +104,13 @@ it('says how many were turned away in a flood, while control gets through', () =
 
 it('every host says it by itself: a flood, what was given up, and who is slow; bulk is turned away, who means it is heard', async () => {
   let [heard, slowMs] = [0, 0];
-  const handle: Room['handle'] = (input) => {
+  const handle: Actor['handle'] = (input) => {
     heard += 1;
     if (input.kind === 'message' && input.envelope.subject === 'bad') throw new Error('it cannot bear this');
     for (const until = performance.now() + slowMs; performance.now() < until;);
   };
   const contracts: readonly Contract[] = [Say, Note];
-  const room: Room = { name: 'notes', recordVersion: 1, contracts, load() {}, handle, query: () => null };
+  const room: Actor = { name: 'notes', recordVersion: 1, contracts, load() {}, handle, query: () => null };
   const counted = new Metrics();
   const said: string[] = [];
   const onAlert = ({ rule, labels, state }: Alert): void => void said.push(`${rule}${labels} ${state}`);
@@ -125,7 +125,7 @@ it('every host says it by itself: a flood, what was given up, and who is slow; b
   for (let n = 0; n < 10 * FLOOD.messagesMin; n++) real.deliver(bulk);
   await real.say(Note, { n: 1 }, { priority: 0 });
   expect(heard).toBeGreaterThan(0);
-  const shed = /^skein_host_shed_messages_total (\d+)$/m.exec(exposition(counted.read()));
+  const shed = /^skein_host_shed_messages_total (\d+)$/m.exec(formatPrometheus(counted.read()));
   expect(Number(shed?.[1])).toBeGreaterThan(FLOOD.messagesMin);
   expect(looked()).toContain('flood firing');
   expect(real.alerts.map(({ rule }) => rule)).toContain('flood');

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openHost, policyFiles, policyState } from '../../../src/index.ts';
 import { catalogue, work } from '../../../src/core/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
-import type { Room } from '../../../src/core/ports/index.ts';
+import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
 import { until } from '../../features/run/process.ts';
 import { activate, NO_AGENTS, reviewer, type TestReviewer, writePolicy } from './reviewers.ts';
@@ -31,7 +31,7 @@ const signs = (contract: Contract): ReturnType<typeof activate> => {
   return activate(top, reviewers);
 };
 const opens = async (...contracts: Contract[]): Promise<string> => {
-  const desk: Room = { name: 'desk', recordVersion: 1, contracts, load() {}, handle() {}, query: () => null };
+  const desk: Actor = { name: 'desk', recordVersion: 1, contracts, load() {}, handle() {}, query: () => null };
   try {
     await (await openHost({ realm: 'desk', name: 'a', home: join(top, '.skein'), peers: 'none', rooms: [() => desk] })).close();
     return 'open';
@@ -74,13 +74,13 @@ it('hosts and policies that know the released edition of a work contract accept 
 it('a policy that comes into force while a host is at work holds from its next effect on', async ({ annotate }) => {
   await annotate('a host with a store on disk');
   const outcomes: string[] = [];
-  const handle: Room['handle'] = (input, { now }, out) => {
+  const handle: Actor['handle'] = (input, { now }, out) => {
     if (input.kind === 'activity') outcomes.push(input.outcome.status);
     const effect = { name: 'work.agent', kind: 'idempotent', payload: null, fence: 1, attempt: 1, deadline: null } as const;
     if (input.kind === 'message') out.perform(`agent/${now}`, effect);
   };
   const Go = defineContract('desk.intent.go.v1', Type.Object({}, closed));
-  const desk: Room = { name: 'work', recordVersion: 1, contracts: [Go], load() {}, handle, query: () => null };
+  const desk: Actor = { name: 'work', recordVersion: 1, contracts: [Go], load() {}, handle, query: () => null };
   const host = await openHost({
     realm: 'desk',
     name: 'a',

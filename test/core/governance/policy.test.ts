@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, describe, expect, it } from 'vitest';
 import { type ActivationReport, compareWithEngine, loadPolicy, openGate, policyFiles } from '../../../src/index.ts';
-import { gateInForce } from '../../../src/platform/policy/gate.ts';
+import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { policyStore } from '../../../src/platform/policy/ledger.ts';
 import { catalogue } from '../../../src/core/contracts/index.ts';
 import { compilePolicies, createGate, type PolicyGate } from '../../../src/core/governance/index.ts';
@@ -359,7 +359,7 @@ describe('skein policy', () => {
 
     // Beyond a limit that nothing is trimmed to, where the pack asks for a halt: the rules of halts hear of it.
     const seen: Observed[] = [];
-    const host = gateInForce(
+    const host = openActiveGate(
       policyFiles(top),
       ruleGate([]),
       () => [],

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { loadPolicy, policyFiles, shadowPolicy } from '../../../src/index.ts';
 import { blocksOf } from '../../manual/examples.ts';
-import { gateInForce } from '../../../src/platform/policy/gate.ts';
+import { openActiveGate } from '../../../src/platform/policy/gate.ts';
 import { ruleGate } from '../../../src/core/host/index.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';
@@ -12,7 +12,7 @@ import { activate, NO_AGENTS, reviewer, writePolicy } from './reviewers.ts';
 it('a first policy is tried on what was done here before there was one', async () => {
   const top = repository('before', { 'a.txt': '' });
   const own = ruleGate([{ kind: 'effect', name: 'work.*', principal: '*', verdict: 'allow', reason: 'own-work' }]);
-  const gate = gateInForce(policyFiles(top), own, () => []);
+  const gate = openActiveGate(policyFiles(top), own, () => []);
   if (!gate.ok) throw new Error(gate.problem.what);
   const action = {
     kind: 'effect',

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { openHost } from '../../../src/platform/open-host.ts';
-import type { ColdRoom, RecordQuery } from '../../../src/core/ports/index.ts';
+import type { ColdActor, RecordQuery } from '../../../src/core/ports/index.ts';
 import { scaled } from '../../seeds.ts';
 import { Loose, SmallWorld } from './world.ts';
 
@@ -20,7 +20,7 @@ describe('a read of cold records', () => {
       const model = new Map<string, number>();
       const asked: RecordQuery[] = [];
       const [got, expected]: [unknown[], unknown[]] = [[], []];
-      const room: ColdRoom = {
+      const room: ColdActor = {
         name: 'cold',
         recordVersion: 1,
         contracts: [Loose],
@@ -70,7 +70,7 @@ describe.each([{}, { passphrase: 'correct horse' }])('a host on SQLite with %j',
   it('loads only the other tables, and reads cold records for its actor and for callers', async () => {
     const loaded: string[] = [];
     const read = Promise.withResolvers<unknown>();
-    const room = (recordVersion: number) => (): ColdRoom => ({
+    const room = (recordVersion: number) => (): ColdActor => ({
       name: 'cold',
       recordVersion,
       contracts: [Loose],

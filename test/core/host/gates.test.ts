@@ -348,7 +348,7 @@ describe('a halt', () => {
           register.append(record, () => durableAt.push({ ...record, at: world.now }));
         }
         if (random.chance(0.03)) {
-          if (cutAt === null) port!.cut();
+          if (cutAt === null) port!.partition();
           else port!.heal();
           cutAt = cutAt === null ? world.now : null;
         }
@@ -389,7 +389,7 @@ describe('a halt', () => {
     const a = world.host(A, {
       makeHalt: () => {
         const port = register.port(() => world.now);
-        port.cut();
+        port.partition();
         return port;
       },
     });

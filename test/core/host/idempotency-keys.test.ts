@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { host as own } from '../../../src/core/contracts/index.ts';
-import { deedOf } from '../../../src/core/protocol/index.ts';
+import { messageIdentityKey } from '../../../src/core/protocol/index.ts';
 import { address, Order, type SmallHost, SmallWorld } from './world.ts';
 
 const A = 'aaaaaaaaaaaa';
@@ -87,9 +87,9 @@ describe('idempotency keys', () => {
   it('of store layout 3 are converted and still count, also those without a sender', () => {
     const { world, a, order, pay, seen, restart } = start();
     const until = world.now + HOUR;
-    for (const n of range(1500)) storeLegacy(a, n, { key: deedOf(Order, order(n)), until, result: `{"took":${-n - 1}}` });
+    for (const n of range(1500)) storeLegacy(a, n, { key: messageIdentityKey(Order, order(n)), until, result: `{"took":${-n - 1}}` });
     storeLegacy(a, 1500, { key: 'invoice-1500', until });
-    storeLegacy(a, 1501, { key: deedOf(Order, order(1501)), until: world.now });
+    storeLegacy(a, 1501, { key: messageIdentityKey(Order, order(1501)), until: world.now });
     restart();
     expect([a.table('dedupe'), a.table('seen')]).toEqual([0, 1501]);
     restart();

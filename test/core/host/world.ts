@@ -12,15 +12,15 @@ import type {
   Effects,
   Halt,
   Outcome,
-  Room,
-  RoomInput,
+  Actor,
+  ActorInput,
   StoredRecord,
   StoredWrite,
   StoreError,
   StoreQuery,
 } from '../../../src/core/ports/index.ts';
 import { compareKeys, isInRange } from '../../../src/core/ports/cold-records.ts';
-import { addressOf, defineContract, type Envelope, makeEnvelope, type Refusal } from '../../../src/core/protocol/index.ts';
+import { deliveryAddress, defineContract, type Envelope, makeEnvelope, type Refusal } from '../../../src/core/protocol/index.ts';
 
 const Data = Type.Object({ to: Type.String(), account: Type.String(), n: Type.Integer() }, { additionalProperties: false });
 type Data = { to: string; account: string; n: number };
@@ -38,7 +38,7 @@ const BY_NAME = { order: Order, loose: Loose, risky: Risky };
 export const REALM = 'test';
 export const address = (host: string): string => `host:${REALM}/${host}`;
 
-class Desk implements Room {
+class Desk implements Actor {
   readonly name = 'desk';
   readonly recordVersion = 1;
   readonly contracts = [Go, Order, Loose, Risky, Numbered, Work];
@@ -52,7 +52,7 @@ class Desk implements Room {
     for (const { table, key, value } of records) if (table === 'alarm') out.timer(key, value as number);
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: Effects): void {
     if (input.kind === 'activity') return void this.#world.outcomes.push(`${input.key} ${input.outcome.status}`);
     if (input.kind === 'timer') {
       if (this.#world.alarmFails) throw new Error(`it cannot bear ${input.key}`);
@@ -152,7 +152,7 @@ export class SmallWorld {
     const copies = this.random.chance(this.loss.lost) ? 0 : this.random.chance(this.loss.doubled) ? 2 : 1;
     for (let copy = 0; copy < copies; copy++) {
       this.after(1 + this.random.below(this.loss.delayMax), () =>
-        this.hosts.get(addressOf(envelope).split('/')[1]!)?.hear(envelope),
+        this.hosts.get(deliveryAddress(envelope).split('/')[1]!)?.hear(envelope),
       );
     }
   }

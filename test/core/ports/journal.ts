@@ -1,7 +1,7 @@
 /** What every journal promises: inputs are there exactly when the commit of their effects is. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Id } from '../../../src/core/kernel/index.ts';
-import type { Journal, JournaledLife, JournalInput, Opened, Store } from '../../../src/core/ports/index.ts';
+import type { Journal, JournaledIncarnation, JournalInput, Opened, Store } from '../../../src/core/ports/index.ts';
 
 export interface JournalBench {
   /** Another handle to the same partition. */
@@ -9,7 +9,7 @@ export interface JournalBench {
   /** The process that holds this handle dies now. */
   readonly crash: (store: Store & Journal) => Promise<void> | void;
   /** What is journaled, read while nobody holds the partition. */
-  readonly lives: () => readonly JournaledLife[] | Promise<readonly JournaledLife[]>;
+  readonly lives: () => readonly JournaledIncarnation[] | Promise<readonly JournaledIncarnation[]>;
   readonly wait: <T>(promise: Promise<T>) => Promise<T>;
   readonly dispose: () => Promise<void> | void;
 }

@@ -7,7 +7,7 @@ import { Type } from 'typebox';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { defineContract } from '../../../src/core/protocol/index.ts';
 import { REALM } from '../../runtime/bus/terms.ts';
 
@@ -23,7 +23,7 @@ const HandOver = defineContract('test.intent.hand-over.v1', Type.Object({ to: Ty
 const Memories = defineContract('test.event.memories.v1', Type.Object({ steps: Type.Array(Type.Integer()) }, closed));
 
 /** Tells steps to an agent, wherever it is; keeps those that the agent was told here, and hands them over when it moves. */
-class Steps implements Room {
+class Steps implements Actor {
   readonly name = 'steps';
   readonly recordVersion = 1;
   readonly contracts = [Tell, Step, Ping, HandOver, Memories];
@@ -34,7 +34,7 @@ class Steps implements Room {
     for (const { value } of records) this.#steps = value as number[];
   }
 
-  handle(input: RoomInput, _: Context, out: Effects): void {
+  handle(input: ActorInput, _: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { type, data } = input.envelope;
     if (type === Ping.type) this.#pings += 1;
@@ -79,7 +79,7 @@ const known = (host: OpenHost) => host.ask('steps', null) as ReturnType<Steps['q
 const steps = async (host: OpenHost): Promise<readonly number[]> => (await known(host)).steps;
 
 async function owed(host: OpenHost): Promise<number> {
-  const { peers } = (await host.ask(own.HOST_ROOM, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
+  const { peers } = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
   return peers.reduce((sum, { pending }) => sum + pending, 0);
 }
 
@@ -153,7 +153,7 @@ export function movesConformance(name: string, where: () => Partial<HostPlan>): 
       );
       await b.adopt(AGENT, { agent: AGENT, epoch, handled: [] }); // a person knows that a is gone
       const again = await open('a');
-      expect(await again.ask(own.HOST_ROOM, { kind: 'agents' })).toEqual({ kind: 'agents', agents: [] });
+      expect(await again.ask(own.HOST_ACTOR, { kind: 'agents' })).toEqual({ kind: 'agents', agents: [] });
       await again.say(Tell, { from: 0, count: 10 });
       await until(async () => (await steps(b)).length === 10);
     });

@@ -189,7 +189,7 @@ haltConformance('the simulated register', () => {
     monotonic,
     wait: waiting(timeline),
     idle: () => pass(timeline, 1000),
-    cut: (halt) => (halt as SimHalt).cut(),
+    cut: (halt) => (halt as SimHalt).partition(),
     pass: (ms) => pass(timeline, ms),
   };
 });

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Compile } from 'typebox/schema';
 import { describe, expect, it } from 'vitest';
-import { compareEditions } from '../../../src/core/protocol/index.ts';
+import { compareVersions } from '../../../src/core/protocol/index.ts';
 
 const vectors = process.env.SKEIN_VECTORS ?? '';
 const directory = join(vectors, 'json-schema/tests/draft2020-12');
@@ -24,7 +24,7 @@ describe('verdicts on schemas of others', () => {
       for (const [i, before] of groups.entries()) {
         for (const [j, after] of groups.entries()) {
           if (i === j || (seen += 1) % ONE_IN > 0) continue;
-          const { backward } = compareEditions({ schema: before.schema }, { schema: after.schema }).strict;
+          const { backward } = compareVersions({ schema: before.schema }, { schema: after.schema }).strict;
           pairs += 1;
           if (backward.answer === 'no') no += 1;
           if (backward.answer !== 'yes') continue;

@@ -8,7 +8,7 @@ import { concat, seededRandom, utf8 } from '../../../src/core/kernel/index.ts';
 import {
   admitMember,
   type Crypto,
-  FrameDoor,
+  FrameAuthenticator,
   type FrameHeader,
   type FrameSeal,
   HostKeys,
@@ -63,7 +63,7 @@ function run({ crypto, hosts: count, days, step, revokedAt }: Shape) {
       name: `host:test/${id}`,
       ring,
       keys: new HostKeys(`host:test/${id}`, seedOf(i + 1), ring, crypto),
-      door: new FrameDoor({ ring, realm: 'test', host: id, since: T0 - MINUTE }),
+      door: new FrameAuthenticator({ ring, realm: 'test', host: id, since: T0 - MINUTE }),
       ahead: random.below(SKEW + 1) - SKEW / 2, // any two differ by the skew at most
       read: 0,
       rotated: 0,

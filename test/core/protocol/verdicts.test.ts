@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { randomDocument, randomEdit, randomSchema } from './random-schema.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { Projector } from '../../../src/core/protocol/contract-projection.ts';
-import { compareEditions } from '../../../src/core/protocol/evolution.ts';
+import { compareVersions } from '../../../src/core/protocol/evolution.ts';
 import { bundle } from '../../../src/core/protocol/json-schema.ts';
 import { Effort, type Part } from '../../../src/core/protocol/evolution/clauses.ts';
 import { FEW, Samples } from '../../../src/core/protocol/evolution/samples.ts';
@@ -24,7 +24,7 @@ describe('verdicts on random schemas', () => {
     for (let i = 0; i < PAIRS; i++) {
       const before = randomSchema(random);
       const after = random.chance(0.7) ? randomEdit(random, before) : randomSchema(random);
-      const { strict, live } = compareEditions({ schema: before }, { schema: after });
+      const { strict, live } = compareVersions({ schema: before }, { schema: after });
       for (const [from, to, plain, read] of [
         [before, after, strict.backward, live.backward],
         [after, before, strict.forward, live.forward],

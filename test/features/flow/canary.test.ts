@@ -3,8 +3,8 @@
  * is rolled back and never called again, and whoever waits for the agent sees nothing of either. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import { type AgentPayload, type FlowAgent, FlowRoom, type Release, type Said } from '../../../src/features/flow/core/index.ts';
-import type { Outcome, Room } from '../../../src/core/ports/index.ts';
+import { type AgentPayload, type FlowAgent, FlowActor, type Release, type Completed } from '../../../src/features/flow/core/index.ts';
+import type { Outcome, Actor } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
   type Scenario,
@@ -51,14 +51,14 @@ class Shop implements Scenario {
   /** When it was rolled back for the first time, whatever the flow remembers of it. */
   #overSince: number | null = null;
 
-  constructor(simulation: Simulation, isGood: boolean, plant: (room: Room) => Room) {
+  constructor(simulation: Simulation, isGood: boolean, plant: (room: Actor) => Actor) {
     this.#simulation = simulation;
     this.#isGood = isGood;
     const { timeline, random } = simulation;
     const network = new SimNetwork({ timeline, random: random.stream('network'), faults: () => simulation.faults });
     const flow = { agents: [agent], takes: [Asked], says: [Billed], address: SHOP, until: null };
     const table = new Map<string, SimActivity>([['flow.bill', this.#worker()]]);
-    const rooms = [(): Room => plant(new FlowRoom(flow))];
+    const rooms = [(): Actor => plant(new FlowActor(flow))];
     this.#shop = new Place({ simulation, host: SHOP.slice(-12), table, rooms, bus: network.port(SHOP) });
     const till = { count: COUNT, items: ITEMS, asked: Asked, to: SHOP, everyMs: 40 };
     const bus = network.port(TILL);
@@ -66,7 +66,7 @@ class Shop implements Scenario {
   }
 
   /** Counts in its memory what it was done with. */
-  #worker(): SimActivity<AgentPayload, Said> {
+  #worker(): SimActivity<AgentPayload, Completed> {
     const [begun, isGood] = [this.#begun, this.#isGood];
     const note = (data: Data, isNext: boolean, at: number): void => {
       begun.push({ ...data, isNext });
@@ -79,7 +79,7 @@ class Shop implements Scenario {
       JSON.parse(this.#shop.host.store.record('flow', 'state', `${owner}\n000`) ?? '{"value":0}').value;
     return {
       orphan: true,
-      *run({ message, stateOf, edition, now }, { random }): Generator<ActivityStep, Outcome<Said>, void> {
+      *run({ message, stateOf, edition, now }, { random }): Generator<ActivityStep, Outcome<Completed>, void> {
         const data = message.data as unknown as Data;
         note(data, edition === EDITION, now);
         yield { at: 'asking', wait: random.below(60) };
@@ -129,7 +129,7 @@ class Shop implements Scenario {
   }
 }
 
-const run = (seed: number, isGood: boolean, plant: (room: Room) => Room = (room) => room): SimulationResult => {
+const run = (seed: number, isGood: boolean, plant: (room: Actor) => Actor = (room) => room): SimulationResult => {
   // Crashes from the first message to the last, and failures that both editions have.
   const often = { crash: [0.001, 0.002, 0.004][seed % 3]!, crashesMax: 20, activityFailed: [0, 0.01, 0.1][seed % 3]! };
   const faults = { ...often, drop: [0, 0.05][seed % 2]!, reorder: [0, 0.2][seed % 2]!, damage: 0 };
@@ -148,7 +148,7 @@ it.each([true, false])(
 );
 
 it('a flow that forgets with a crash what it had decided is found out', () => {
-  const forgets = (room: Room): Room =>
+  const forgets = (room: Actor): Actor =>
     changed(room, {
       load: (records, now, out) =>
         room.load(

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { acceptPayload, blobOf, loadPayload, readPayloadSync, storePayload } from '../../../src/features/flow/payloads.ts';
+import { acceptPayload, referencedBlob, loadPayload, readPayloadSync, storePayload } from '../../../src/features/flow/payloads.ts';
 import { canonicalJson, type Json, PAYLOAD_BYTES_MAX, PayloadTooLargeError } from '../../../src/core/kernel/index.ts';
 import { BLOB_FIELD, carryingBlobs, defineContract, Type } from '../../../src/core/protocol/index.ts';
 import { ANY_SHAPE } from '../../../src/core/protocol/wire.ts';
@@ -37,7 +37,7 @@ describe('the stored form of a payload', () => {
       fc.asyncProperty(anyValue, async (given) => {
         const value = acceptPayload(given, 'it');
         const stored = await storePayload(blobs, value, 'it');
-        expect(canonicalJson(stored).length).toBeLessThanOrEqual(blobOf(stored) === null ? 65_536 : 2_300);
+        expect(canonicalJson(stored).length).toBeLessThanOrEqual(referencedBlob(stored) === null ? 65_536 : 2_300);
         expect(ANY_SHAPE.write({ wrapped: stored }, new Writer())).toBe(true);
         const reread = JSON.parse(canonicalJson(stored)) as Json;
         expect(canonicalJson(await loadPayload(blobs, reread, 'it')) === canonicalJson(value)).toBe(true);
@@ -63,7 +63,7 @@ describe('the stored form of a payload', () => {
 
   it('says that its blob is damaged or missing, and storing the value again repairs it', async () => {
     const stored = await storePayload(blobs, LARGE, 'it');
-    const path = blobPath(directory, blobOf(stored)!.sha256);
+    const path = blobPath(directory, referencedBlob(stored)!.sha256);
     writeFileSync(path, `"${LARGE.toUpperCase()}"`);
     await expect(loadPayload(blobs, stored, 'the page')).rejects.toMatchObject({ code: 'blob-damaged', retryable: false });
     await storePayload(blobs, LARGE, 'it');

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { agent, defineContract, openHost, type Room, Type } from '../../../src/index.ts';
+import { agent, defineContract, openHost, type Actor, Type } from '../../../src/index.ts';
 import { flowHome } from './fixture.ts';
 
 const data = Type.Object({ key: Type.String(), n: Type.Integer() });
@@ -61,7 +61,7 @@ it('resumes the running and queued messages, the state and the outputs of record
     running,
     from: 1,
   });
-  const released: Room = {
+  const released: Actor = {
     name: 'flow',
     recordVersion: 1,
     contracts: [Job],

@@ -7,9 +7,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { explainMessage } from '../../../src/operations/ledger/explain-message.ts';
 import { pruneHosts } from '../../../src/operations/ledger/prune.ts';
-import { storesOf, verifyFleet } from '../../../src/operations/ledger/verify-all.ts';
+import { findLedgerStores, verifyAllLedgers } from '../../../src/operations/ledger/verify-all.ts';
 import { agent, defineContract, openFlow, replayFlow, Type } from '../../../src/index.ts';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 
 const Order = defineContract('shop.event.order.v1', Type.Object({ customer: Type.String(), text: Type.String() }), {
   orderingKey: 'customer',
@@ -63,10 +63,10 @@ async function moment() {
   return now;
 }
 
-const places = () => placesOf(home, process.env, home);
-const store = () => storesOf(places(), []).stores.get('host/flow/shop')!;
+const places = () => repositoryPlaces(home, process.env, home);
+const store = () => findLedgerStores(places(), []).stores.get('host/flow/shop')!;
 const prune = async (before: number, dryRun = false) => (await pruneHosts({ home, host: 'shop', before, dryRun })).value[0];
-const explain = (subject: string) => explainMessage(storesOf(places(), []).stores, subject);
+const explain = (subject: string) => explainMessage(findLedgerStores(places(), []).stores, subject);
 const story = async (subject: string) => (await explain(subject)).value.lines.map(({ what }) => what).join('\n');
 
 it('explains a message by its id, its key or a message that it caused, with its steps, calls, usage and outputs', async () => {
@@ -111,7 +111,7 @@ it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and s
   const waiting = await order('open', 'wait', 'slow');
   await vi.waitFor(async () => expect(await story(waiting)).toContain('waits for signal go'));
   await close();
-  const { checkpoint } = verifyFleet(places(), [], null).value;
+  const { checkpoint } = verifyAllLedgers(places(), [], null).value;
   const before = await moment();
   await open();
   await order('new', 'tea', 'other');
@@ -123,7 +123,7 @@ it.each(['running', 'stopped'])('prunes a %s flow, keeps its open message, and s
   expect(pruned).toMatchObject({ live: state === 'running', error: null, entries: planned.entries, keptOpen: planned.keptOpen });
   expect(Math.min(pruned.entries, pruned.commits, pruned.keptOpen)).toBeGreaterThan(0);
   expect(await prune(before)).toMatchObject({ entries: 0, error: null });
-  expect(verifyFleet(places(), [], checkpoint).value).toMatchObject({ sound: true });
+  expect(verifyAllLedgers(places(), [], checkpoint).value).toMatchObject({ sound: true });
   expect(await explain('old')).toMatchObject({
     problem: { details: [expect.stringMatching(/^host\/flow\/shop: history before .* was pruned$/)] },
   });
@@ -168,7 +168,7 @@ it('prunes by itself only with a retention option', async ({ annotate }) => {
   await order('old');
   await vi.waitFor(async () => expect((await explain('old')).ok).toBe(false), { timeout: 60_000, interval: 250 });
   await close();
-  expect(verifyFleet(places(), [], null).value).toMatchObject({ sound: true });
+  expect(verifyAllLedgers(places(), [], null).value).toMatchObject({ sound: true });
 }, 90_000);
 
 it('keeps a three-step item in under 5.4 kB, and returns most of that when it is pruned', async ({ annotate }) => {
@@ -190,5 +190,5 @@ it('keeps a three-step item in under 5.4 kB, and returns most of that when it is
   await prune(await moment());
   expect(statSync(store()).size).toBeLessThan(size / 2);
   expect(existsSync(`${store()}-wal`) ? statSync(`${store()}-wal`).size : 0).toBe(0);
-  expect(verifyFleet(places(), [], null).value).toMatchObject({ sound: true });
+  expect(verifyAllLedgers(places(), [], null).value).toMatchObject({ sound: true });
 }, 120_000);

@@ -1,7 +1,7 @@
 /** What simulated flows have in common: who asks them for something, and a host with what it has on its disk. */
 import { host as own } from '../../../src/core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../../src/core/protocol/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { SimHost, type SimHostOptions } from '../../../src/runtime/simulation/index.ts';
 import { changed as changedRoom } from '../../runtime/simulation/spine/planted.ts';
 
@@ -23,7 +23,7 @@ export interface TillPlan {
 }
 
 /** Says one after the other, and knows how far it is. */
-export class Till implements Room {
+export class Till implements Actor {
   readonly name = 'till';
   readonly recordVersion = 1;
   readonly contracts = [];
@@ -38,7 +38,7 @@ export class Till implements Room {
     for (const { value } of records) this.#next = value as number;
     out.timer('say', now);
   }
-  handle(_input: RoomInput, { now, random }: Context, out: Effects): void {
+  handle(_input: ActorInput, { now, random }: Context, out: Effects): void {
     const { count, items, to, asked, everyMs } = this.#plan;
     if (this.#next === count) return;
     const data = { item: `i${this.#next % items}`, n: this.#next, by: '' };

@@ -10,7 +10,7 @@ import { describeFlow } from '../../../src/features/flow/describe.ts';
 import { offlineBlobs } from '../../../src/features/flow/offline.ts';
 import { agent } from '../../../src/features/flow/open.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import type { Room } from '../../../src/core/ports/index.ts';
+import type { Actor } from '../../../src/core/ports/index.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 import { Oscillator, SimStore } from '../../../src/runtime/simulation/index.ts';
 import { changed } from './simulated.ts';
@@ -25,7 +25,7 @@ const Price = defineContract('storm.intent.price.v1', data, { orderingKey: 'key'
 const Done = defineContract('storm.event.done.v1', data);
 
 /** Returns what went wrong, by checker, and the number of crashes. */
-async function storm(seed: number, plant: (room: Room) => Room = (room) => room) {
+async function storm(seed: number, plant: (room: Actor) => Actor = (room) => room) {
   const random = seededRandom(`handlers ${seed}`);
   const scheduler = new Scheduler();
   const { timeline } = scheduler;
@@ -176,7 +176,7 @@ it.each([
   ],
   ['its waits', 'stuck', (table: string, value: object | null) => (table === 'wait' ? null : value)],
 ])('a flow that forgets %s in a crash is found out', async (_, checker, tamper) => {
-  const plant = (room: Room): Room =>
+  const plant = (room: Actor): Actor =>
     changed(room, {
       handle: (next) => (input, context, out) =>
         next(input, context, { ...out, put: (table, key, value) => out.put(table, key, tamper(table, value)) }),

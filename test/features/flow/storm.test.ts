@@ -4,8 +4,8 @@
  * led to is there once, or it is a dead letter. SKEIN_SEEDS raises the number of seeds.
  */
 import { expect, it } from 'vitest';
-import { type AgentPayload, type FlowAgent, FlowRoom, type Said } from '../../../src/features/flow/core/index.ts';
-import type { Outcome, Room } from '../../../src/core/ports/index.ts';
+import { type AgentPayload, type FlowAgent, FlowActor, type Completed } from '../../../src/features/flow/core/index.ts';
+import type { Outcome, Actor } from '../../../src/core/ports/index.ts';
 import {
   type ActivityStep,
   type Scenario,
@@ -34,9 +34,9 @@ const AGENTS: readonly FlowAgent[] = [
 ];
 
 /** Passes on what it received. */
-const worker = (name: string, to: string): SimActivity<AgentPayload, Said> => ({
+const worker = (name: string, to: string): SimActivity<AgentPayload, Completed> => ({
   orphan: true,
-  *run({ message }, { random }): Generator<ActivityStep, Outcome<Said>, void> {
+  *run({ message }, { random }): Generator<ActivityStep, Outcome<Completed>, void> {
     yield { at: 'asking', wait: random.below(300) };
     yield { at: 'asked', wait: random.below(10) };
     const data = message.data as unknown as Data;
@@ -52,7 +52,7 @@ class Shop implements Scenario {
   readonly #simulation: Simulation;
   readonly #shop: Place;
   readonly #till: Place;
-  constructor(simulation: Simulation, plant: (room: Room) => Room) {
+  constructor(simulation: Simulation, plant: (room: Actor) => Actor) {
     this.#simulation = simulation;
     const table = new Map<string, SimActivity>([
       ['flow.price', worker('price', Priced.type)],
@@ -62,7 +62,7 @@ class Shop implements Scenario {
     const { timeline, random } = simulation;
     const network = new SimNetwork({ timeline, random: random.stream('network'), faults: () => simulation.faults });
     const options = { agents: AGENTS, takes: [Asked], says: [Billed], address: addressOf(SHOP), until: Billed };
-    const rooms = [(): Room => plant(new FlowRoom(options))];
+    const rooms = [(): Actor => plant(new FlowActor(options))];
     this.#shop = new Place({ simulation, host: SHOP, table, rooms, bus: network.port(addressOf(SHOP)) });
     this.#till = new Place({
       simulation,
@@ -108,7 +108,7 @@ class Shop implements Scenario {
   }
 }
 
-const run = (seed: number, plant: (room: Room) => Room = (room) => room): SimulationResult => {
+const run = (seed: number, plant: (room: Actor) => Actor = (room) => room): SimulationResult => {
   const faults = { drop: [0, 0.05, 0.3][seed % 3]!, reorder: [0, 0.2][seed % 2]!, damage: 0 };
   const options = { seed: `flow ${seed}`, faults, storm: 60_000, quiet: 900_000, afterglow: 1_000 };
   return simulate(options, (simulation) => new Shop(simulation, plant));
@@ -121,7 +121,7 @@ it('each message before an agent comes to one end, in order for each key, whenev
   expect(results.reduce((sum, { crashes }) => sum + crashes, 0)).toBeGreaterThan(SEEDS / 2);
 });
 
-it.each<[string, string, (room: Room) => Room]>([
+it.each<[string, string, (room: Actor) => Actor]>([
   [
     'forgets that a message was done',
     'doubled',

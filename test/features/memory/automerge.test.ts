@@ -23,12 +23,12 @@ describe('what Automerge has too', () => {
       const created = first.writer.create([{ field: 'text', set: 'one record' }], NOW);
       if (!created.ok) throw new Error(created.message);
       first.writer.sign();
-      const dot = first.scope.dotOf(created.record);
+      const dot = first.scope.toGlobalDot(created.record);
       for (const each of replicas) pull(each.scope, first.scope, NOW);
       for (let step = 0; step < 30; step++) {
         const replica = replicas[random.below(3)]!;
         const { scope, writer } = replica;
-        const record = scope.localOf(dot)!;
+        const record = scope.toLocalDot(dot)!;
         const tag = `t${random.below(3)}`;
         const what = random.below(4);
         if (what === 0) {

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { expect, it, onTestFinished } from 'vitest';
 import { openMemory, sharing, syncOverStream } from '../../../src/index.ts';
-import { progressOn } from '../../../src/surfaces/cli/memory/sync-progress.ts';
+import { syncProgressDisplay } from '../../../src/surfaces/cli/memory/sync-progress.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { temporary } from '../run/repositories.ts';
 import { filesHolding } from './erased-text.ts';
@@ -72,7 +72,7 @@ it('the command shows progress after a moment: redrawn on a terminal, as lines e
   const progress = { phase: 'transferring', scope: 'universal', scopesDone: 1, scopes: 2, sentBytes: 1, receivedBytes: 20 };
   const shown = (isTTY) => {
     let [now, text] = [0, ''];
-    const { show, end } = progressOn({ now: () => now, stderr: { isTTY, columns: 80, write: (more) => (text += more) } });
+    const { show, end } = syncProgressDisplay({ now: () => now, stderr: { isTTY, columns: 80, write: (more) => (text += more) } });
     for (now of [100, 600, 700]) show(progress);
     end();
     return text;

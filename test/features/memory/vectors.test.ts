@@ -2,9 +2,9 @@
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { chunksOf } from '../../../src/features/memory/io/vectors/chunks.ts';
+import { embeddingChunks } from '../../../src/features/memory/io/vectors/chunks.ts';
 import { nearest } from '../../../src/features/memory/io/vectors/nearest.ts';
-import { Tracker } from '../../../src/features/memory/io/vectors/tracker.ts';
+import { VectorTracker } from '../../../src/features/memory/io/vectors/tracker.ts';
 import { cosine, quantize } from '../../../src/features/memory/io/vectors/vector.ts';
 import { VectorFile } from '../../../src/features/memory/io/vectors/vector-file.ts';
 import { dropScope, forgetMemory, rekeyMemory } from '../../../src/features/memory/index.ts';
@@ -151,7 +151,7 @@ it('reads the memories at opening only if the store has another position', async
       scans += 1;
       return [{ key: 'a', value: engram('car') }];
     };
-    const tracker = new Tracker({ path, keys: null, records: { get: () => null, scan } }, () => {});
+    const tracker = new VectorTracker({ path, keys: null, records: { get: () => null, scan } }, () => {});
     tracker.opened(position);
     tracker.start();
     await tracker.current();
@@ -170,7 +170,7 @@ it.each([
   if (how === 'without') file.database.enableLoadExtension(false);
   const ids = Array.from({ length: 2500 }, (_, i) => `m${i}`);
   const vector = (id) => quantize(vectorOf(id, 16));
-  file.transaction(() => ids.forEach((id, i) => file.update(id, chunksOf(engram(id, i % 2 === 0 ? 'even' : 'odd')))));
+  file.transaction(() => ids.forEach((id, i) => file.update(id, embeddingChunks(engram(id, i % 2 === 0 ? 'even' : 'odd')))));
   const chunks = file.pending(ids.length);
   file.store(
     chunks,

@@ -41,10 +41,10 @@ describe('text as a custom fold over Yjs', () => {
       Y.applyUpdateV2(alone, Y.encodeStateAsUpdateV2(start));
       first.writer.sign();
       for (const each of replicas) pull(each.scope, first.scope, NOW);
-      const dot = first.scope.dotOf(written.record);
+      const dot = first.scope.toGlobalDot(written.record);
       for (let i = 0; i < 20; i++) {
         const { scope, writer, n } = replicas[random.below(3)]!;
-        const record = scope.localOf(dot)!;
+        const record = scope.toLocalDot(dot)!;
         if (random.chance(0.4)) {
           pull(scope, replicas[random.below(3)]!.scope, NOW + i);
           continue;
@@ -61,7 +61,7 @@ describe('text as a custom fold over Yjs', () => {
       for (let round = 0; round < 2; round++) {
         for (const to of replicas) for (const from of replicas) if (to !== from) pull(to.scope, from.scope, NOW + 100);
       }
-      const shown = replicas.map(({ scope }) => scope.read(scope.localOf(dot)!)!.fields.get('body')!);
+      const shown = replicas.map(({ scope }) => scope.read(scope.toLocalDot(dot)!)!.fields.get('body')!);
       expect(new Set(shown.map(({ value }) => hex(value as Uint8Array))).size, `seed ${seed}`).toBe(1);
       expect(textOf(shown[0]!.value), `seed ${seed}`).toBe(alone.getText('body').toJSON());
     }

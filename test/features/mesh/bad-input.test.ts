@@ -63,10 +63,10 @@ it('a clock that jumps by a second and a half is known again with the next heart
 
 it('a bound of 0 is no clock: it counts as what software can read, and not at all once an exchange contradicts it', () => {
   const clock = new ClockBound();
-  clock.hear({ sent: 0, received: 3, answered: 3, returned: 6 });
+  clock.addExchange({ sent: 0, received: 3, answered: 3, returned: 6 });
   expect(clock.withClaim(0, 6)).toEqual({ offsetMs: 0, boundMs: 0.05 });
   const liar = new ClockBound();
-  liar.hear({ sent: 0, received: 503, answered: 503, returned: 6 });
+  liar.addExchange({ sent: 0, received: 503, answered: 503, returned: 6 });
   expect(liar.withClaim(0, 6)!.offsetMs).toBe(500);
 });
 

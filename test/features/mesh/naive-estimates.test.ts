@@ -10,30 +10,30 @@ import {
   HUMAN,
   LATE_JOIN,
   leadSketch,
-  mixOf,
+  defaultClassCounts,
   oneWayMs,
   Operation,
   planArrival,
   Registry,
-  SEED_SERVICE_MS,
+  BASELINE_SERVICE_MS,
   Topology,
   trinaryQuorum,
 } from '../../../src/features/mesh/core/index.ts';
 import { CircuitBreaker } from '../../../src/core/structures/index.ts';
 import { PlannerRounds as Fleet, TAU } from '../../../src/features/mesh/simulation/planner.ts';
-import { Truth, TRUTH } from '../../../src/features/mesh/simulation/truth.ts';
+import { LatencyModel, LATENCY_MODEL } from '../../../src/features/mesh/simulation/truth.ts';
 
 /** The naive formulas. */
 const seed = {
   service: (agentClass: number, weight: number, depth: number) =>
-    SEED_SERVICE_MS[agentClass]! * (1 + 0.5 * weight) * (1 + 0.1 * depth),
+    BASELINE_SERVICE_MS[agentClass]! * (1 + 0.5 * weight) * (1 + 0.1 * depth),
   confidence: (deviationMs: number, reliability: number) => Math.min(1, Math.max(0, reliability * 0.5 - deviationMs * 0.3 + 0.2)),
   meanRate: (ready: number, sent: number) => ready / sent,
 };
 
 function mesh(counts: readonly number[], perCluster: number): Estimator {
   const registry = new Registry(new Topology({ sectors: 2, clustersPerSector: 5, agentsPerCluster: perCluster }, counts));
-  for (let agent = 0; agent < registry.size; agent++) registry.heard(agent, 0, 0);
+  for (let agent = 0; agent < registry.size; agent++) registry.recordHeartbeat(agent, 0, 0);
   return new Estimator(registry);
 }
 const seen = { agent: 0, depthBucket: 0, units: 0, waitMs: 0, reverseMs: 10 };
@@ -57,7 +57,7 @@ test('two clocks apart make a delay negative: here it is corrected by the offset
 
 test('half a round trip of 10 there and 90 back is 40 off: the bound says so', () => {
   const clock = new ClockBound();
-  clock.hear({ sent: 0, received: 10, answered: 10, returned: 100 });
+  clock.addExchange({ sent: 0, received: 10, answered: 10, returned: 100 });
   const { offsetMs, boundMs } = clock.at(100)!;
   expect(Math.abs(offsetMs - 0)).toBe(40);
   expect(boundMs).toBeGreaterThanOrEqual(40);
@@ -92,7 +92,7 @@ test('a confidence of .7 says nothing that can be checked: ours is the share of 
 test('ten that wait make it eleven times as long in a queue, not twice: wait is added and learned', () => {
   expect(seed.service(1, 0, 10) / seed.service(1, 0, 0)).toBe(2);
   const estimator = mesh([0, 10, 0, 0, 0, 0], 1);
-  estimator.registry.heard(0, 0, 10);
+  estimator.registry.recordHeartbeat(0, 0, 10);
   const depthBucket = estimator.depthBucket(0, 0);
   for (let i = 0; i < 400; i++)
     estimator.observe({ ...seen, depthBucket, forwardMs: 20, waitMs: 500, serviceMs: 50, totalMs: 570 });
@@ -123,7 +123,7 @@ test('what does not fit is skipped and then not counted: ours joins late, over e
 
 test('one window for three meanings: here T is chosen from the leads, and the window is what a commit may be off', () => {
   const request = { now: 0, windowMs: 10, units: six(2), tau: six(0.95), hedge: false };
-  const answer = planArrival(mesh(mixOf(300), 30), { ...request, target: { share: 0.95 } });
+  const answer = planArrival(mesh(defaultClassCounts(300), 30), { ...request, target: { share: 0.95 } });
   expect(answer.ok && answer.plan.target).toBeGreaterThan(500);
   expect(answer.ok && answer.plan.windowMs).toBe(10);
 });
@@ -203,8 +203,8 @@ test('the 95 % quantile of 95 % quantiles is no quantile: sketches merge to the 
 });
 
 test('one parent loses a hundred times as many agents for an operation as two of different sectors', () => {
-  const truth = new Truth(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 1 }), 'parents');
-  const lost = TRUTH.coordinatorDown + TRUTH.leadDown;
+  const truth = new LatencyModel(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 1 }), 'parents');
+  const lost = LATENCY_MODEL.coordinatorDown + LATENCY_MODEL.leadDown;
   let [one, two] = [0, 0];
   for (let i = 0; i < 200_000; i++) {
     const first = truth.chance(lost);

@@ -1,7 +1,7 @@
 /** Whole operations of a small mesh on virtual time: real rooms on simulated hosts, agents that behave as the model says. */
 import { expect, test } from 'vitest';
 import { RootCost } from '../../../src/features/mesh/root-cost.ts';
-import { inTime, type MeshPlant, type MeshWorldOptions, runMesh } from '../../../src/features/mesh/simulation/world.ts';
+import { countOnTime, type MeshFaultHooks, type MeshWorldOptions, runMesh } from '../../../src/features/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
 import { around, saying } from './planted.ts';
 
@@ -193,7 +193,7 @@ test('what waited in vain is told what would begin now, also where it is for man
 
 test('where more than a few cannot, nobody does it, and the result says that and nothing else', () => {
   const conflict = { type: 'DATA_CONTRADICTION', extent: 1, expected: 'a', received: 'b', context: 0 } as const;
-  const work: MeshPlant['work'] = (agent, _, into) => void (into.conflict = agent % 10 === 0 ? conflict : null);
+  const work: MeshFaultHooks['work'] = (agent, _, into) => void (into.conflict = agent % 10 === 0 ? conflict : null);
   const [told] = results([{ strategy: 'pipelined', verb: 'sync' }], { calm: true, plant: { work } });
   const { phases, recommendation } = told!;
   expect(phases).toMatchObject([{ status: 'ABORTED', committed: 0 }]);
@@ -202,7 +202,7 @@ test('where more than a few cannot, nobody does it, and the result says that and
 
 test('a task takes as long as it takes, is done once, and its answer is the result', () => {
   const told: number[] = [];
-  const work: MeshPlant['work'] = (agent, { verb }, into) => {
+  const work: MeshFaultHooks['work'] = (agent, { verb }, into) => {
     if (verb !== 'act') return;
     told.push(agent);
     [into.serviceUs, into.answer] = [20_000_000, 'charged'];
@@ -252,7 +252,7 @@ test('whoever dies at a task ends it at once', () => {
 });
 
 test('whoever is at something for seconds is no failure, and no breaker opens', () => {
-  const work: MeshPlant['work'] = (_, { operation }, into) => void (into.serviceUs += operation === 'slow#0' ? 10_000_000 : 0);
+  const work: MeshFaultHooks['work'] = (_, { operation }, into) => void (into.serviceUs += operation === 'slow#0' ? 10_000_000 : 0);
   const begins = [{ operation: 'slow' }, {}, {}].map((each) => ({ strategy: 'pipelined' as const, ...each }));
   const [slow, , next] = results(begins, { calm: true, plant: { work } });
   expect(slow!.phases[0]!.committed).toBe(0);
@@ -336,9 +336,9 @@ test('an operation costs its root 256 bytes and the payload, also where T slides
             ...out,
             send: (draft) => {
               const { type } = draft.contract;
-              if (type === mesh.InstructIntent.type) cost.said(draft, true);
+              if (type === mesh.InstructIntent.type) cost.recordSend(draft, true);
               if (type === mesh.TurnIntent.type) {
-                cost.said(draft, false);
+                cost.recordSend(draft, false);
                 const [operation] = (draft.data as mesh.Turn).operation.split('#', 1);
                 slides.set(operation!, (slides.get(operation!) ?? 0) + 1);
               }
@@ -349,7 +349,7 @@ test('an operation costs its root 256 bytes and the payload, also where T slides
     },
   );
   expect([...slides]).toEqual([[names.at(-1), 1]]);
-  const said = names.map((operation) => cost.of(operation).said);
+  const said = names.map((operation) => cost.take(operation).said);
   expect(Math.max(...said)).toBeLessThanOrEqual(256);
 });
 
@@ -396,7 +396,7 @@ test('a commit whose report was lost is asked for again, and counted', () => {
     said.reduce((sum, { operation, phases }) => {
       const books = world.books.get(`${operation}#0`);
       const { committed, target } = phases[0]!;
-      return sum + (which === 0 ? committed : books === undefined ? 0 : inTime(books, target, 200));
+      return sum + (which === 0 ? committed : books === undefined ? 0 : countOnTime(books, target, 200));
     }, 0),
   ) as [number, number];
   expect(counted).toBeGreaterThanOrEqual(0.995 * really);

@@ -1,9 +1,9 @@
 /** Bugs that are only ever here: what is wrong, which checker sees it, and the first seed of a storm that shows it. */
-import type { MeshPlant } from '../../../src/features/mesh/simulation/world.ts';
+import type { MeshFaultHooks } from '../../../src/features/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
-import type { Draft, Effects, Room } from '../../../src/core/ports/index.ts';
+import type { Draft, Effects, Actor } from '../../../src/core/ports/index.ts';
 
-export const PLANTED: readonly (readonly [bug: string, checker: string, seed: number, plant: MeshPlant])[] = [
+export const PLANTED: readonly (readonly [bug: string, checker: string, seed: number, plant: MeshFaultHooks])[] = [
   [
     'hosts that say T whenever they committed',
     'honest',
@@ -48,7 +48,7 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, seed: nu
 ];
 
 /** The same room with other effects, and deaf to one kind of message. */
-export function around(room: Room, change: (out: Effects) => Effects, deafTo = ''): Room {
+export function around(room: Actor, change: (out: Effects) => Effects, deafTo = ''): Actor {
   return {
     name: room.name,
     recordVersion: room.recordVersion,

@@ -2,7 +2,7 @@
  * A small mesh in a storm that its seed draws: messages lost, doubled, overtaken and late, hosts that die, links that are cut, clocks that are off.
  * Operations go on all the time, and agents tell of conflicts; at the end the books are held against what was said.
  */
-import { inTime, runMesh, type MeshPlant } from '../../../src/features/mesh/simulation/world.ts';
+import { countOnTime, runMesh, type MeshFaultHooks } from '../../../src/features/mesh/simulation/world.ts';
 import { mesh } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import type { ConflictPage } from '../../../src/features/mesh/core/index.ts';
@@ -13,7 +13,7 @@ const WINDOW_MS = 40;
 /** What clocks may be off by and still be called in time: both bounds. */
 const SLACK_MS = 25;
 
-export function storm(seed: string, plant: MeshPlant = {}): { readonly findings: readonly string[]; readonly committed: number } {
+export function storm(seed: string, plant: MeshFaultHooks = {}): { readonly findings: readonly string[]; readonly committed: number } {
   const random = seededRandom(`storm/${seed}`);
   const share = (): number => [0, 0, 0.001, 0.01, 0.05][random.below(5)]!;
   const faults = {
@@ -79,7 +79,7 @@ export function storm(seed: string, plant: MeshPlant = {}): { readonly findings:
     if (said === null) findings.push(`answered: ${operation} has no result`);
     for (const [n, phase] of said?.phases.entries() ?? []) {
       const books = world.books.get(`${operation}#${n}`);
-      const really = books === undefined ? 0 : inTime(books, phase.target, WINDOW_MS + SLACK_MS);
+      const really = books === undefined ? 0 : countOnTime(books, phase.target, WINDOW_MS + SLACK_MS);
       committed += phase.committed;
       if (phase.committed > really)
         findings.push(`honest: ${operation}#${n} counts ${phase.committed} commits in time, there were ${really}`);

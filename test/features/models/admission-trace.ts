@@ -22,7 +22,7 @@ export interface Served {
   readonly endedAt: number;
 }
 
-interface Asked extends inference.Ask, Pick<Served, 'isHeavy' | 'isCritical'> {
+interface Asked extends inference.InferenceRequest, Pick<Served, 'isHeavy' | 'isCritical'> {
   readonly request: Conversation;
 }
 
@@ -66,7 +66,7 @@ export function admit(
     const [isHeavy, isCritical] = [conversation % 2 === 0, i % CRITICAL_EVERY === 0];
     const client = { caller: isHeavy ? 'heavy' : `light ${conversation % LIGHT_CLIENTS}`, bid: isCritical ? BID : 0 };
     const size = { blocks, tokens: tokens + outputTokens, tokensMin: tokens };
-    router.ask({
+    router.enqueue({
       ...(policy === 'market' ? { ...client, weight: weightOf(client.caller) } : { caller: '' }),
       ...size,
       model: '',

@@ -60,7 +60,7 @@ export function threshold(replicas: readonly Replica[]): Policy {
 
 /** Sees what it would see of real servers: requests, and when their answers began. */
 export function ours(servers: number, cacheBlocks: number): Policy {
-  interface Asked extends inference.Ask {
+  interface Asked extends inference.InferenceRequest {
     readonly request: Conversation;
   }
   const router = new Router<Asked>({ servers, atOnce: 32, cacheBlocks, waitingMax: 1024 });
@@ -69,7 +69,7 @@ export function ours(servers: number, cacheBlocks: number): Policy {
     ask(request) {
       const ask = { caller: '', model: '', isStream: true, blocks: request.blocks, request };
       asked.set(request, ask);
-      router.ask(ask);
+      router.enqueue(ask);
     },
     next(now) {
       const step = router.next(now);

@@ -9,12 +9,12 @@ type Real = Parameters<NonNullable<Parameters<typeof storm>[1]>>[0];
 /** The router with some of its methods replaced. */
 function but(router: Real, wrong: Partial<Routing>): Routing {
   return {
-    ask: (call) => router.ask(call),
+    enqueue: (call) => router.enqueue(call),
     next: (now) => router.next(now),
     begun: (call, now) => router.begun(call, now),
     ended: (call, end, now, restMs) => router.ended(call, end, now, restMs),
-    heard: (server, answered, models, now) => router.heard(server, answered, models, now),
-    picture: (now) => router.picture(now),
+    recordHealthCheck: (server, answered, models, now) => router.recordHealthCheck(server, answered, models, now),
+    snapshot: (now) => router.snapshot(now),
     get waiting() {
       return router.waiting;
     },
@@ -49,7 +49,7 @@ const PLANTED: readonly (readonly [bug: string, rule: string, plant: (router: Re
     'needless',
     (router) =>
       but(router, {
-        heard: (server, answered, models, now) => void (answered && now > 0 ? null : router.heard(server, answered, models, now)),
+        recordHealthCheck: (server, answered, models, now) => void (answered && now > 0 ? null : router.recordHealthCheck(server, answered, models, now)),
       }),
   ],
 ];

@@ -9,7 +9,7 @@ import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
 type Mode = 'up' | 'gone' | 'hung' | 'stuck' | 'bad' | 'busy';
 type Broken = 'twice' | 'flooded' | 'no rest' | 'needless' | 'miscut' | 'lost' | 'leaked';
 
-interface Call extends inference.Ask {
+interface Call extends inference.InferenceRequest {
   readonly number: number;
   readonly tried: Set<number>;
   try: Try | null;
@@ -29,7 +29,7 @@ interface Machine {
   restsUntil: number;
 }
 
-export type Routing = Pick<Router<Call>, 'ask' | 'next' | 'begun' | 'ended' | 'heard' | 'picture' | 'waiting'>;
+export type Routing = Pick<Router<Call>, 'enqueue' | 'next' | 'begun' | 'ended' | 'recordHealthCheck' | 'snapshot' | 'waiting'>;
 
 export interface StormResult {
   readonly broken: readonly string[];
@@ -89,7 +89,7 @@ class World {
     }
     for (const { number, outcomes } of this.calls)
       if (outcomes.length !== 1) this.#breaks('lost', `call ${number} had ${outcomes.length} outcomes`);
-    const left = this.#router.picture(this.#now).reduce((all, { running }) => all + running, this.#router.waiting);
+    const left = this.#router.snapshot(this.#now).reduce((all, { running }) => all + running, this.#router.waiting);
     if (left !== 0) this.#breaks('leaked', `${left} places are taken by nobody`);
   }
 
@@ -104,7 +104,7 @@ class World {
 
   #look(): 'later' {
     for (const [i, { mode }] of this.#machines.entries())
-      this.#router.heard(i, mode !== 'gone' && mode !== 'hung', null, this.#now);
+      this.#router.recordHealthCheck(i, mode !== 'gone' && mode !== 'hung', null, this.#now);
     this.#at(this.#now + LOOK_MS, () => this.#look());
     return 'later';
   }
@@ -134,7 +134,7 @@ class World {
       outcomes: [],
     };
     this.calls.push(call);
-    this.#router.ask(call);
+    this.#router.enqueue(call);
     if (this.#random.chance(0.1))
       this.#at(this.#now + this.#random.below(3_000), () => {
         if (call.outcomes.length > 0) return;

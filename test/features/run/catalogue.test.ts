@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { AgentChoice, CheckChoice, Fleet, LiveRun, Prepared, RunRequest, RunView } from '../../../src/index.ts';
 import { detectSandbox } from '../../../src/runtime/embedded/index.ts';
-import { exitOf } from '../../../src/surfaces/shared/summary.ts';
+import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
 import { fleetOf, git, oneCache, repository, request, runToEnd, shell, temporary } from './repositories.ts';
 
 const { mode } = await detectSandbox();
@@ -56,7 +56,7 @@ const taskOf = (view: RunView, id: string): RunView['tasks'][number] => view.tas
 const rulesOf = (view: RunView, id: string): string[] =>
   taskOf(view, id).attempts.flatMap(({ violations }) => violations.map(({ rule }) => rule));
 /** What \`skein run\` would exit with, and why. */
-const exit = (view: RunView): ReturnType<typeof exitOf> => exitOf(view, { failOnOpen: false, interrupted: false });
+const exit = (view: RunView): ReturnType<typeof exitStatus> => exitStatus(view, { failOnOpen: false, interrupted: false });
 /** What the agent of a task was told, and with it whoever reads the run. */
 const toldTo = (view: RunView, id: string): string => taskOf(view, id).attempts[0]!.failure;
 const landedOn = (top: string, branch: string): string[] =>

@@ -149,7 +149,7 @@ it('a person is notified once, by a webhook or a command, and again only after a
 
   await typed(top, 'halt');
   const notifier = new Notifier(top, '1', 'touch ../halted');
-  notifier.see({ run: { spec: { run: '1' } }, tasks: [{ spec: { id: 'other' }, state: 'held', step: 1 }] });
+  notifier.update({ run: { spec: { run: '1' } }, tasks: [{ spec: { id: 'other' }, state: 'held', step: 1 }] });
   expect([await notifier.close(), existsSync(join(top, '../halted'))]).toEqual([
     [expect.stringContaining('nothing can start')],
     false,

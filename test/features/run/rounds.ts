@@ -8,7 +8,7 @@ import { expect } from 'vitest';
 import { work } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { verifyRun } from '../../../src/features/run/evidence/receipts.ts';
-import { placesOf, readStore, type StoreReading } from '../../../src/runtime/embedded/index.ts';
+import { repositoryPlaces, readStore, type StoreReading } from '../../../src/runtime/embedded/index.ts';
 import { type Ended, environment, killHard, leftOver, skein, type Skein, until, wardenOf } from './process.ts';
 import { git, repository, temporary } from './repositories.ts';
 
@@ -101,7 +101,7 @@ export function inspect(top: string, run: string): { readonly landed: readonly s
   git(top, 'clone', '-q', '--no-local', '--single-branch', '-b', `skein/${run}`, top, fresh);
   execFileSync('sh', ['check.sh'], { cwd: fresh });
   expect(git(top, 'status', '--porcelain')).toBe('');
-  return { landed, began: recorded(placesOf(top, environment(top)).store(run), landed) };
+  return { landed, began: recorded(repositoryPlaces(top, environment(top)).store(run), landed) };
 }
 
 /** Whether the store holds a run. One that was killed before its first commit holds nothing, and then nothing can have landed. */

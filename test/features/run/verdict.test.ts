@@ -3,12 +3,12 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'n
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { LiveRun, RunRequest } from '../../../src/index.ts';
-import { exitOf } from '../../../src/surfaces/shared/summary.ts';
+import { exitStatus } from '../../../src/surfaces/shared/summary.ts';
 import { until } from './process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from './repositories.ts';
 
 const NO_CHANGE = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax: null };
-const exit = (view: Parameters<typeof exitOf>[0]) => exitOf(view, { failOnOpen: false, interrupted: false });
+const exit = (view: Parameters<typeof exitStatus>[0]) => exitStatus(view, { failOnOpen: false, interrupted: false });
 const checks = (...commands: string[]): RunRequest['checks'] =>
   commands.map((command) => ({ name: null, command, directory: '', kind: null, timeoutMs: null, source: '--check' }));
 

@@ -5,7 +5,7 @@ import { basename, join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach } from 'vitest';
 import { openShard, type Shard, type ShardOptions } from '../../../src/features/shards/index.ts';
-import { LEDGER_KINDS, ledgerKindOf } from '../../../src/core/protocol/ledger.ts';
+import { LEDGER_KINDS, readLedgerKind } from '../../../src/core/protocol/ledger.ts';
 import { readEntries } from '../../../src/runtime/embedded/index.ts';
 
 export const TIMING = { beatMs: 50, leaseMs: 3000, offerMs: 100, drainMs: 1500 };
@@ -23,7 +23,7 @@ export function useShards() {
     decisions({ address }: Shard): Record<string, unknown>[] {
       const entries = readEntries(join(fixture.home, 'hosts', basename(address), 'store.db'));
       return entries
-        .filter(({ header }) => ledgerKindOf(header, 0) === LEDGER_KINDS.decision)
+        .filter(({ header }) => readLedgerKind(header, 0) === LEDGER_KINDS.decision)
         .map(({ body }) => JSON.parse(new TextDecoder().decode(body)));
     },
   };

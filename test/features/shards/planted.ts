@@ -1,6 +1,6 @@
 /** Bugs that are only ever here: what is wrong, which checker sees it, and a seed that showed it when this was written: looked at first. */
 import { fleet } from '../../../src/core/contracts/index.ts';
-import type { Draft, Effects, Room } from '../../../src/core/ports/index.ts';
+import type { Draft, Effects, Actor } from '../../../src/core/ports/index.ts';
 import type { FleetPlant } from './world.ts';
 
 export const PLANTED: readonly (readonly [bug: string, checker: string, near: number, plant: FleetPlant])[] = [
@@ -16,9 +16,9 @@ export const PLANTED: readonly (readonly [bug: string, checker: string, near: nu
   ['a shard that gets help for nothing', 'liveness', 3, { room: (room, me) => (me.endsWith('2') ? spoiled(room) : room) }],
 ];
 
-type Handle = Room['handle'];
+type Handle = Actor['handle'];
 
-function around(room: Room, handle: (next: Handle) => Handle): Room {
+function around(room: Actor, handle: (next: Handle) => Handle): Actor {
   return {
     name: room.name,
     recordVersion: room.recordVersion,
@@ -29,7 +29,7 @@ function around(room: Room, handle: (next: Handle) => Handle): Room {
   };
 }
 
-function hardOfHearing(room: Room): Room {
+function hardOfHearing(room: Actor): Actor {
   return around(room, (next) => (input, context, out) => {
     const isWord = input.kind === 'message' && input.envelope.type === fleet.StateDelta.type;
     if (!isWord || (input.envelope.data as fleet.Delta).version % 3 === 0) next(input, context, out);
@@ -37,7 +37,7 @@ function hardOfHearing(room: Room): Room {
 }
 
 /** It starts a helper with every heartbeat, whether it has anything to do or not. */
-function spoiled(room: Room): Room {
+function spoiled(room: Actor): Actor {
   const start = { name: 'helper-1', kind: 'replica', capabilities: ['self_healing'] } as const;
   return around(room, (next) => (input, context, out) => {
     next(input, context, out);
@@ -55,7 +55,7 @@ function spoiled(room: Room): Room {
 }
 
 /** Every outcome comes under the last fence and from its holder, whoever sent it. */
-function withoutFence(room: Room): Room {
+function withoutFence(room: Actor): Actor {
   const last = new Map<string, fleet.Requested>();
   return around(room, (next) => (input, context, out) => {
     const watched: Effects = {
@@ -72,7 +72,7 @@ function withoutFence(room: Room): Room {
     const request = outcome ? last.get((input.envelope.data as fleet.WorkOutcome).request_id) : undefined;
     if (!outcome || request === undefined) return next(input, context, watched);
     const data = { ...(input.envelope.data as fleet.WorkOutcome), fence: request.fence };
-    const source = `${request.recipient}/${fleet.FLEET_ROOM}`;
+    const source = `${request.recipient}/${fleet.FLEET_ACTOR}`;
     next({ kind: 'message', envelope: { ...input.envelope, data, source } }, context, watched);
   });
 }

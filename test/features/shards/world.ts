@@ -3,14 +3,14 @@
  * books that are held against what the rooms decided: who was given what under which fence, who really did it, and how it ended.
  */
 import { fleet } from '../../../src/core/contracts/index.ts';
-import { FleetRoom, type FleetTiming } from '../../../src/features/shards/core/index.ts';
+import { FleetActor, type FleetTiming } from '../../../src/features/shards/core/index.ts';
 import type { NeedRecord } from '../../../src/features/shards/core/needs.ts';
 import { HeldLease } from '../../../src/core/host/index.ts';
 import { canonicalJson, type Id } from '../../../src/core/kernel/index.ts';
-import type { Outcome, RecordWrite, Room } from '../../../src/core/ports/index.ts';
+import type { Outcome, RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, makeEnvelope } from '../../../src/core/protocol/index.ts';
 import {
-  type ActivityScene,
+  type SimActivityContext,
   type ActivityStep,
   EPOCH,
   type Scenario,
@@ -48,7 +48,7 @@ export interface FleetPlant {
   readonly unclaimed?: true;
   /** The shards of the role act as soon as they run, without its lease. */
   readonly unleased?: true;
-  room?(room: FleetRoom, me: string): Room;
+  room?(room: FleetActor, me: string): Actor;
 }
 
 export function runFleet(
@@ -244,8 +244,8 @@ export class FleetWorld implements Scenario {
       realm: REALM,
       host: me.slice(me.indexOf('/') + 1),
       rooms: [
-        (): Room => {
-          const room = new FleetRoom({
+        (): Actor => {
+          const room = new FleetActor({
             ...shard,
             me,
             scope: {},
@@ -313,7 +313,7 @@ export class FleetWorld implements Scenario {
   /** What became durable: the only truth that a crash leaves. */
   #look(me: string, writes: readonly RecordWrite[]): void {
     for (const { room, table, key, value } of writes) {
-      if (room !== fleet.FLEET_ROOM || value === null) continue;
+      if (room !== fleet.FLEET_ACTOR || value === null) continue;
       if (table === fleet.ENTITY_TABLE) {
         this.#entities.set(`${me} ${key}`, value);
         this.#isEqual = null;
@@ -354,7 +354,7 @@ export class FleetWorld implements Scenario {
   }
 
   /** A handler of a shard with the role stops as soon as the lease is lost. */
-  *#work(me: string, call: fleet.WorkCall, scene: ActivityScene, host: SimHost): Generator<ActivityStep, Outcome<string>, void> {
+  *#work(me: string, call: fleet.WorkCall, scene: SimActivityContext, host: SimHost): Generator<ActivityStep, Outcome<string>, void> {
     const act = this.#act(me, call, scene, host);
     if (!ROLE.some((n) => addressOf(n) === me)) return yield* act;
     const lost = { status: 'cancelled', detail: 'the role was lost' } as const;
@@ -381,7 +381,7 @@ export class FleetWorld implements Scenario {
   *#act(
     me: string,
     { entity }: fleet.WorkCall,
-    { random, request }: ActivityScene,
+    { random, request }: SimActivityContext,
     host: SimHost,
   ): Generator<ActivityStep, Outcome<string>, void> {
     let left = random.chance(0.1) ? 20_000 : 50 + random.below(2000);

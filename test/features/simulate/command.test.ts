@@ -42,8 +42,8 @@ describe('skein simulate', () => {
   it('gives a seed the same hash without any compiler', () => {
     const program = withoutTypes(['src/runtime/simulation/index.ts', 'src/runtime/embedded/checking.ts'], ([entry, checking]) => [
       `import '${checking}';`,
-      `import { spine } from '${entry}';`,
-      `console.log(spine.runFleet(spine.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,
+      `import { referenceFleet } from '${entry}';`,
+      `console.log(referenceFleet.runFleet(referenceFleet.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,
     ]);
     try {
       expect(execFileSync(process.execPath, ['--jitless', program.path], { encoding: 'utf8' }).trim()).toBe(hashHere());

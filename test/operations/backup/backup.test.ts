@@ -150,7 +150,7 @@ describe('a backup', () => {
     await commitOnce(wish, [], {});
     const witness = { path: join(top, '.skein/witness/seen.db'), name: 'host/r/young' };
     const host = new Partition({ ...wish, witness, owner: ownIdentity(), instance: 'one', journal: null, erases: false });
-    const { ledgers } = await kept(top, null, () => host.showWitness()).finally(() => host.close());
+    const { ledgers } = await kept(top, null, () => host.submitToWitness()).finally(() => host.close());
     expect(ledgers).toMatchObject([{ sound: true, finding: null }]);
   });
 

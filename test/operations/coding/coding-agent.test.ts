@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openRuns } from '../../../src/index.ts';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { git } from '../../features/run/repositories.ts';
@@ -61,7 +61,7 @@ it('holds a conversation, merges and pushes, explains both sides, and forgets wi
   expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);
   git(top, 'branch', '-D', 'merged');
   expect(await call({ forget: true, deleteBranch: true })).toMatchObject({ state: 'forgotten', costUsd: 1 });
-  expect([snapshot(), readdirSync(join(top, '.skein/runs')), existsSync(placesOf(top).workspaces('1'))]).toEqual([
+  expect([snapshot(), readdirSync(join(top, '.skein/runs')), existsSync(repositoryPlaces(top).workspaces('1'))]).toEqual([
     before,
     [],
     false,
@@ -236,13 +236,13 @@ it('counts every cent that an agent has reported when its machine is lost', { ti
   const source = (path) => JSON.stringify(new URL(`../../../src/features/flow/${path}`, import.meta.url).href);
   const program = `
     import { team } from ${JSON.stringify(new URL('scene.ts', import.meta.url).href)};
-    import { FLOW_ROOM, STATE_TABLE } from ${source('core/index.ts')};
+    import { FLOW_ACTOR, STATE_TABLE } from ${source('core/index.ts')};
     import { readState } from ${source('index.ts')};
     const { coder, definition } = team(${JSON.stringify(top)}, { agent: 'opencode' });
     const app = await definition.open({ home: ${JSON.stringify(at('home'))} });
     await app.send(coder.contract, ${JSON.stringify(TASK)}, 'first');
     setInterval(async () => {
-      const records = await app.host.read(FLOW_ROOM, { table: STATE_TABLE, prefix: 'coder/', limit: 64 });
+      const records = await app.host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix: 'coder/', limit: 64 });
       const { text } = await readState(null, records.map(({ value }) => value), 'state');
       if (JSON.parse(text)?.running === 30_000) process.kill(process.pid, 'SIGKILL');
     }, 200);`;

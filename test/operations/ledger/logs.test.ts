@@ -15,13 +15,13 @@ import {
   type Outcome,
   type RunView,
 } from '../../../src/index.ts';
-import { viewOf } from '../../../src/features/run/projection.ts';
-import { unfounded, verifyRun } from '../../../src/features/run/evidence/receipts.ts';
+import { viewFromRecords } from '../../../src/features/run/projection.ts';
+import { ledgerDiscrepancies, verifyRun } from '../../../src/features/run/evidence/receipts.ts';
 import { hex, type Id } from '../../../src/core/kernel/index.ts';
-import type { RecordWrite, Room } from '../../../src/core/ports/index.ts';
+import type { RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { defineContract, KeyChain, succeedKey, Type } from '../../../src/core/protocol/index.ts';
 import { openCrypto, openSeed, readWithEntries } from '../../../src/runtime/embedded/index.ts';
-import { identityOf } from '../../../src/runtime/embedded/process-identity.ts';
+import { readProcessIdentity } from '../../../src/runtime/embedded/process-identity.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 
 const FILES = { 'sum.js': '// teh sum\n', 'check.sh': 'grep -q . sum.js\n', 'skein.yaml': 'checks: ["sh check.sh"]\n' };
@@ -110,7 +110,7 @@ describe('a receipt that lies', () => {
   });
 
   it('is found also where the file says that somebody is at work on the run', async () => {
-    const { pid, started } = identityOf(process.pid)!;
+    const { pid, started } = readProcessIdentity(process.pid)!;
     const held = `UPDATE host SET pid = ${pid}, started = '${started}'`;
     expect(lookedAt(held)).toMatchObject({ sound: true });
     const found = await withChanged(`${held}; ${run(`replace(value, '"landed":1', '"landed":2')`)}`, async () => [
@@ -122,7 +122,7 @@ describe('a receipt that lies', () => {
 
   it('is not seen in what an older version wrote, which said less', () => {
     const { records, entries: written } = readWithEntries(store);
-    const view = viewOf(records)!;
+    const view = viewFromRecords(records)!;
     const { used: _, ...older } = view.run;
     const without = written.map((entry) => {
       const {
@@ -133,8 +133,8 @@ describe('a receipt that lies', () => {
       if (said['durationMs'] !== undefined) delete said['task'];
       return { ...entry, body: Buffer.from(JSON.stringify(said)) };
     });
-    expect(unfounded({ ...view, run: older }, written)).not.toEqual([]);
-    expect(unfounded({ ...view, run: older }, without)).toEqual([]);
+    expect(ledgerDiscrepancies({ ...view, run: older }, written)).not.toEqual([]);
+    expect(ledgerDiscrepancies({ ...view, run: older }, without)).toEqual([]);
   });
 });
 
@@ -283,13 +283,13 @@ describe('a fork', () => {
       problem: { details: [`tasks: ${task}`, expect.stringContaining('skein explain nobody --run 1') as unknown] },
     });
     const { records, entries: written } = readWithEntries(join(top, `.skein/runs/${run}/store.db`));
-    const view = viewOf(records)!;
+    const view = viewFromRecords(records)!;
     const lies = view.tasks.map((each) => ({ ...each, commit: 'f'.repeat(40) }));
     const [hash, then] = ['do not match their hash in the ledger', 'when this run was forked'].map((words) =>
       expect.stringContaining(words),
     );
-    expect(unfounded({ ...view, tasks: lies }, written)).toEqual([then, hash]);
-    expect(unfounded({ ...view, tasks: [] }, written)).toEqual([then, expect.stringContaining('the records have 0'), hash]);
+    expect(ledgerDiscrepancies({ ...view, tasks: lies }, written)).toEqual([then, hash]);
+    expect(ledgerDiscrepancies({ ...view, tasks: [] }, written)).toEqual([then, expect.stringContaining('the records have 0'), hash]);
     const older = written.map((entry) => {
       const {
         sums,
@@ -302,7 +302,7 @@ describe('a fork', () => {
       } = JSON.parse(String(Buffer.from(entry.body!))) as Record<string, unknown>;
       return sums === undefined ? entry : { ...entry, body: Buffer.from(JSON.stringify(rest)) };
     });
-    expect(unfounded(view, older)).toEqual([]);
+    expect(ledgerDiscrepancies(view, older)).toEqual([]);
   });
 
   it('is refused for an entry that is not there, and for one before the run began', async () => {
@@ -374,7 +374,7 @@ describe('a message that went from host to host', () => {
   it('is explained from its cause to what came of it, in that order though their clocks disagree', async () => {
     const Go = defineContract('test.intent.go.v1', Type.Object({ to: Type.String() }));
     const Note = defineContract('test.intent.note.v1', Type.Object({}));
-    const post = (): Room => ({
+    const post = (): Actor => ({
       name: 'post',
       recordVersion: 1,
       contracts: [Go, Note],
@@ -426,7 +426,7 @@ describe('what a host that is no run gave up on', () => {
     const Go = defineContract('test.intent.go.v1', Type.Object({}));
     let works = false;
     const handed = Promise.withResolvers<void>();
-    const room = (): Room => ({
+    const room = (): Actor => ({
       name: 'moody',
       recordVersion: 1,
       contracts: [Go],
@@ -477,7 +477,7 @@ describe('what a host that is no run gave up on', () => {
     const Pay = defineContract('test.intent.pay.v1', Type.Object({ amount: Type.Integer() }));
     const paid: unknown[] = [];
     let works = false;
-    const room = (): Room => ({
+    const room = (): Actor => ({
       name: 'till',
       recordVersion: 1,
       contracts: [Pay],
@@ -532,7 +532,7 @@ describe('a host with a passphrase', () => {
     const Say = defineContract('test.intent.say.v1', Type.Object({ words: Type.String() }));
     const heard: unknown[] = [];
     const done = Promise.withResolvers<void>();
-    const diary = (): Room => ({
+    const diary = (): Actor => ({
       name: 'diary',
       recordVersion: 1,
       contracts: [Say],

@@ -179,7 +179,7 @@ describe('a halt by rule', () => {
         from,
       };
       expect(register.append({ ...draft, ...halts }, operator.sign)).toMatchObject({ ok: true });
-      if (look) rules.look();
+      if (look) rules.checkNewOrders();
     };
     write('halt', null, 'home');
     expect(inForce()).toHaveLength(1);
@@ -192,7 +192,7 @@ describe('a halt by rule', () => {
 
     write('halt', null, 'elsewhere', false); // nobody runs here
     expect(inForce()).toHaveLength(3);
-    new AutomaticHalts({ register, operator: () => operator, scope: 'run/2', now: () => world.now }).look();
+    new AutomaticHalts({ register, operator: () => operator, scope: 'run/2', now: () => world.now }).checkNewOrders();
     expect(inForce()).toContain('FROZEN global rule unknown-host on run/2');
   });
 });

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import type { Fleet, RunView } from '../../../src/index.ts';
 import { openHome } from '../../../src/platform/halt/halts.ts';
-import { HaltRegister, placesOf } from '../../../src/runtime/embedded/index.ts';
+import { HaltRegister, repositoryPlaces } from '../../../src/runtime/embedded/index.ts';
 import type { RunSummary } from '../../../src/surfaces/shared/schema.ts';
 import { typedHere, until } from '../../features/run/process.ts';
 import { fleetOf, git, repository, request, shell } from '../../features/run/repositories.ts';
@@ -17,8 +17,8 @@ it('a run that is reduced lands what is in hand and begins nothing', async ({ an
   const agents = [shell('waits', `until test -e ${gate}; do sleep 0.05; done; touch "$SKEIN_TASK"`)];
   const fleet = await fleetOf(top);
   // So many halts of others are nobody's command to this run.
-  const operator = openHome(placesOf(top));
-  const register = new HaltRegister({ path: placesOf(top).haltRecord, authority: operator.alone });
+  const operator = openHome(repositoryPlaces(top));
+  const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord, authority: operator.alone });
   const other = { kind: 'halt', level: 'HALTED', names: null, share: 0, by: operator.name, reason: '' } as const;
   const hours = (n: number): number => Date.now() - n * 3_600_000; // more at once would freeze everything
   for (let n = 70; n > 0; n--) register.append({ ...other, scope: `client/${n}`, at: hours(n) }, operator.sign);
@@ -88,7 +88,7 @@ it('a halt ends the checks of a landing, and neither the branch nor a pull reque
 it('a repository without commits is halted like any other: a mesh may live there', async () => {
   const top = mkdtempSync(join(tmpdir(), 'skein-young-'));
   git(top, 'init', '-q');
-  const register = new HaltRegister({ path: placesOf(top).haltRecord });
+  const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord });
   const fleet = await fleetOf(top);
   expect(await fleet.halt({ scope: 'mesh', level: 'HALTED', reason: 'a test', key: null })).toMatchObject({ ok: true });
   expect(await fleet.prepare(request(top, {}))).toMatchObject({ problem: { kind: 'missing', what: `${top} has no commits` } });
@@ -105,7 +105,7 @@ it('a halt needs no key that opens, nor one that counts, names a run that there 
   expect(await fleet.halt({ ...halt, scope: 'run/7', key: null })).toMatchObject({ problem: { next: 'skein halt' } });
   expect(await fleet.halts()).toMatchObject({ value: [{ id: 'halt/1' }, { id: 'halt/2' }, { id: 'halt/3' }] });
 
-  const register = new HaltRegister({ path: placesOf(top).haltRecord });
+  const register = new HaltRegister({ path: repositoryPlaces(top).haltRecord });
   register.enter({ who: 'somebody' });
   git(top, 'worktree', 'add', '-q', '../other');
   const other = await fleetOf(join(top, '../other'));

@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { StagedAgents } from '../../../src/platform/halt/halt-watch.ts';
-import { accountFor } from '../../../src/platform/halt/halts.ts';
+import { tallyAcknowledgements } from '../../../src/platform/halt/halts.ts';
 import { HaltRecords } from '../../../src/core/host/index.ts';
 import { type Random, seededRandom } from '../../../src/core/kernel/index.ts';
 import type { HaltRecord, HaltState } from '../../../src/core/ports/index.ts';
-import { HaltRegister, openOperator, type Present } from '../../../src/runtime/embedded/index.ts';
+import { HaltRegister, openOperator, type HaltParticipant } from '../../../src/runtime/embedded/index.ts';
 import { type SimHalt, SimHaltRegister, Timeline } from '../../../src/runtime/simulation/index.ts';
 import { SmallWorld, Work } from '../../core/host/world.ts';
 
@@ -54,7 +54,7 @@ class Member {
     this.heard.clear();
     const records = this.#records;
     this.#port = this.#register.port(() => this.#time.now);
-    if (this.cutSince !== null) this.#port.cut();
+    if (this.cutSince !== null) this.#port.partition();
     this.#port.onRecord((record) => this.hear(record, records));
     this.#again();
   }
@@ -67,7 +67,7 @@ class Member {
 
   cut(): void {
     this.cutSince ??= this.#time.now;
-    this.#port.cut();
+    this.#port.partition();
   }
 
   heal(): void {
@@ -301,11 +301,11 @@ describe('a halt, whatever the network does', () => {
   });
 
   it('G8: everybody who lives and is asked is answered for by name, whoever acknowledged what, late or never', () => {
-    const process = (pid: number): Present['process'] => ({ pid, started: 'x' });
+    const process = (pid: number): HaltParticipant['process'] => ({ pid, started: 'x' });
     let listed = 0;
     for (let seed = 0; seed < SEEDS; seed++) {
       const random = seededRandom(`account ${seed}`);
-      const present = Array.from({ length: random.below(40) }, (_, n): Present => {
+      const present = Array.from({ length: random.below(40) }, (_, n): HaltParticipant => {
         const scopes = [`run/${random.below(3)}`];
         return {
           who: `warden ${n}`,
@@ -320,7 +320,7 @@ describe('a halt, whatever the network does', () => {
         .filter(() => random.chance(0.7))
         .map(({ who }) => ({ epoch: 1, who, at: 1, stopped: ['a'], left: random.chance(0.1) ? ['b'] : [], detail: '' }));
       const halt = { level: 'HALTED', scope: ['global', 'run/1', 'venue/x'][random.below(3)]! } as const;
-      const { answers, silent, gone } = accountFor(present, halt, acks, ({ pid }) => !dead.has(pid));
+      const { answers, silent, gone } = tallyAcknowledgements(present, halt, acks, ({ pid }) => !dead.has(pid));
       const asked = present.filter(
         ({ answers: to, scopes }) => to !== 'ease' && (halt.scope !== 'run/1' || scopes.includes('run/1')),
       );
@@ -412,7 +412,7 @@ describe('a halt, whatever the network does', () => {
       };
       const worker = async (): Promise<void> => {
         // oxlint-disable-next-line no-await-in-loop -- one after another
-        while (begun.length < 4 * full && halts() === 0) await staged.turn([], signal, agent, (well) => well);
+        while (begun.length < 4 * full && halts() === 0) await staged.runWhenAdmitted([], signal, agent, (well) => well);
       };
       const all = Promise.all(Array.from({ length: full }, worker));
       // oxlint-disable-next-line no-await-in-loop -- what was promised for a moment comes before the next one
@@ -440,7 +440,7 @@ describe('a halt, whatever the network does', () => {
     const shares: number[] = [];
     for (const well of [null, true]) {
       // oxlint-disable-next-line no-await-in-loop -- one after another
-      await staged.turn(
+      await staged.runWhenAdmitted(
         [],
         new AbortController().signal,
         async () => well,

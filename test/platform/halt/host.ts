@@ -1,6 +1,6 @@
 /** A host of its own process under a halt record: starts a warden and programs, says both are there, then its loop never turns again. */
 import { writeSync } from 'node:fs';
-import { connectWarden } from '../../../src/runtime/embedded/index.ts';
+import { connectSupervisor } from '../../../src/runtime/embedded/index.ts';
 
 export interface HostRequest {
   readonly record: string;
@@ -14,7 +14,7 @@ export interface HostRequest {
 
 if (process.argv[2] !== undefined) {
   const { record, sockets, halt, cwd, argv, report } = JSON.parse(process.argv[2]) as HostRequest;
-  const warden = await connectWarden({
+  const warden = await connectSupervisor({
     run: '1',
     record,
     sockets,

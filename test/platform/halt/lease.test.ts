@@ -13,9 +13,9 @@ describe('a lease from another machine', () => {
   });
 
   it('would last longer if a host with a bad clock believed what it hears, or counted from when it heard it', () => {
-    const believes: Trusts = (keeper, word, _bound, now, monotonic) => keeper.heard(word, 0, now, monotonic);
+    const believes: Trusts = (keeper, word, _bound, now, monotonic) => keeper.onBroadcast(word, 0, now, monotonic);
     const fromHearing: Trusts = (keeper, word, _bound, now, monotonic) =>
-      keeper.heard({ ...word, readAt: now }, 0, now, monotonic);
+      keeper.onBroadcast({ ...word, readAt: now }, 0, now, monotonic);
     for (const planted of [believes, fromHearing])
       expect(Math.max(...Array.from({ length: 5 }, (_, seed) => tell(seed, planted).longestMs))).toBeGreaterThan(
         LEASE_LIFE + 500,

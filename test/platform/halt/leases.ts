@@ -1,12 +1,12 @@
 /** A story of leases over a network: ten hosts with clocks that are wrong, delays, loss and cuts. Told by a test and by a bench. */
-import { CLOCK_BOUND_MAX, LEASE_PERIOD, LeaseKeeper, type LeaseWord } from '../../../src/core/protocol/index.ts';
+import { CLOCK_BOUND_MAX, LEASE_PERIOD, LeaseKeeper, type LeaseAnnouncement } from '../../../src/core/protocol/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { Timeline } from '../../../src/runtime/simulation/index.ts';
 
 const STORY_MS = 20_000;
 const DELAY_MAX = 5000;
 
-export type Trusts = (keeper: LeaseKeeper, word: LeaseWord, bound: number, now: number, monotonic: number) => void;
+export type Trusts = (keeper: LeaseKeeper, word: LeaseAnnouncement, bound: number, now: number, monotonic: number) => void;
 
 export interface Told {
   /** Longest that any host went on after the read that its lease came from. */
@@ -15,7 +15,7 @@ export interface Told {
   readonly held: number;
 }
 
-export const sound: Trusts = (keeper, word, bound, now, monotonic) => keeper.heard(word, bound, now, monotonic);
+export const sound: Trusts = (keeper, word, bound, now, monotonic) => keeper.onBroadcast(word, bound, now, monotonic);
 
 /** Half of the hosts have clocks worse than a broadcast may be trusted with. */
 export function tell(seed: number, hear: Trusts): Told {
@@ -32,7 +32,7 @@ export function tell(seed: number, hear: Trusts): Told {
   const travel = ({ slow }: (typeof hosts)[number], arrive: () => void): void => {
     if (random.chance(0.9)) time.after(1 + (slow ? DELAY_MAX / 2 + random.below(DELAY_MAX / 2) : random.below(20)), arrive);
   };
-  const read = (): LeaseWord => {
+  const read = (): LeaseAnnouncement => {
     reads.push(time.now);
     return { readAt: time.now, epoch: reads.length - 1 };
   };
@@ -48,11 +48,11 @@ export function tell(seed: number, hear: Trusts): Told {
       for (const host of hosts) {
         if (random.chance(0.005)) host.cut = !host.cut;
         if (random.chance(0.005)) host.slow = !host.slow;
-        const question = host.keeper.ask(host.bound, time.now);
+        const question = host.keeper.requestIfDue(host.bound, time.now);
         if (question !== null && !host.cut)
           travel(host, () => {
             const word = read();
-            travel(host, () => !host.cut && host.keeper.answered(question, word));
+            travel(host, () => !host.cut && host.keeper.onReply(question, word));
           });
         const { lease } = host.keeper;
         if (lease !== null && lease.until > time.now) longestMs = Math.max(longestMs, time.now - reads[lease.epoch]!);

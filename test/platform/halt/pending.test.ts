@@ -2,12 +2,12 @@
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { Halts } from '../../../src/platform/halt/halts.ts';
-import { placesOf, watchHalts } from '../../../src/runtime/embedded/index.ts';
+import { repositoryPlaces, watchHalts } from '../../../src/runtime/embedded/index.ts';
 import { temporary } from '../../features/run/repository/support.ts';
 import { until } from '../../runtime/warden/world.ts';
 
 it('stops everything, lets nothing start, and becomes an order once there is room', async () => {
-  const places = placesOf(temporary());
+  const places = repositoryPlaces(temporary());
   const halts = new Halts(places);
   expect(await halts.refusal([])).toBeNull();
   const stopped: string[] = [];

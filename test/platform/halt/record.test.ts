@@ -6,7 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import {
-  type Appended,
+  type HaltAppendResult,
   haltPort,
   HaltRegister,
   openOperator,
@@ -36,7 +36,7 @@ afterEach(() => {
   place.remove();
 });
 
-function order(kind: 'halt' | 'resume', names: number | null = null, scope = 'run/1', from = register): Appended {
+function order(kind: 'halt' | 'resume', names: number | null = null, scope = 'run/1', from = register): HaltAppendResult {
   const level = kind === 'halt' ? 'HALTED' : null;
   const share = kind === 'halt' ? 0 : 10;
   const draft = { scope, kind, level, names, share, by: operator.name, reason: 'test', at: Date.now() } as const;

@@ -11,7 +11,7 @@ import {
   holdLeases,
   openOperator,
   type Operator,
-  placesOf,
+  repositoryPlaces,
 } from '../../../src/runtime/embedded/index.ts';
 import { machineNow } from '../../../src/runtime/embedded/halt/register.ts';
 import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
@@ -85,7 +85,7 @@ it('are taken from the air by a clock that is good to 250 ms, and by no other; h
   expect(follower!.register.heardAgo).toBe(LEASE_LIFE);
   const home = join(top, 'follower');
   const halts = new Halts({
-    ...placesOf(top),
+    ...repositoryPlaces(top),
     home,
     haltRecord: join(home, 'halt.db'),
     operatorSeed: join(home, 'operator.seed'),

@@ -7,7 +7,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Envelope } from '../../../src/core/protocol/index.ts';
 import { SocketHub, SocketSpoke } from '../../../src/runtime/embedded/index.ts';
-import { link } from '../../../src/runtime/embedded/bus/socket-control.ts';
+import { controlEnvelope } from '../../../src/runtime/embedded/bus/socket-control.ts';
 import { CHILD, HUB, member, nameOf, say } from './terms.ts';
 
 const [CENTRE, RIM] = [nameOf(HUB), nameOf(CHILD)];
@@ -110,7 +110,7 @@ describe('a hub and its spoke', () => {
   });
 
   it('leave the mistake of joining what is no group with whoever made it', async () => {
-    spoke.send(link({ do: 'join', address: DESK, other: 'workers' }, Date.now())); // as one that does not look
+    spoke.send(controlEnvelope({ do: 'join', address: DESK, other: 'workers' }, Date.now())); // as one that does not look
     while (spoke.connected) await turn();
     await settled();
     expect(() => spoke.join(DESK, 'workers')).toThrow(/cannot join workers: it is not a group/);

@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { openHost } from '../../../src/index.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { KeyChain, succeedKey } from '../../../src/core/protocol/index.ts';
 import { openSeed } from '../../../src/runtime/embedded/index.ts';
 import { crypto, Give, Note, REALM } from './terms.ts';
@@ -29,7 +29,7 @@ const DAY = 24 * 60 * 60 * 1000;
 const [name, home, nats] = process.argv.slice(2) as [string, string, string | undefined];
 
 /** Gives notes to another host when it is told to, and counts those that it gets. */
-class Notes implements Room {
+class Notes implements Actor {
   readonly name = 'notes';
   readonly recordVersion = 1;
   readonly contracts = [Give, Note];
@@ -39,7 +39,7 @@ class Notes implements Room {
     for (const { key, value } of records) this.counts[key] = value as number;
   }
 
-  handle(input: RoomInput, _: Context, out: Effects): void {
+  handle(input: ActorInput, _: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     if (input.envelope.type === Note.type) {
       const { n } = input.envelope.data as { readonly n: number };
@@ -81,8 +81,8 @@ async function obey(order: Order): Promise<void> {
     await host.say(Give, { from, count, to });
     process.send!({ given: from });
   } else {
-    const outbox = (await host.ask(own.HOST_ROOM, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
-    const letters = (await host.ask(own.HOST_ROOM, { kind: 'dead-letters', after: null })) as { letters: own.DeadLetter[] };
+    const outbox = (await host.ask(own.HOST_ACTOR, { kind: 'outbox' })) as { peers: readonly { pending: number }[] };
+    const letters = (await host.ask(own.HOST_ACTOR, { kind: 'dead-letters', after: null })) as { letters: own.DeadLetter[] };
     const notes = (await host.ask('notes', null)) as Record<string, number>;
     const owed = outbox.peers.reduce((sum, { pending }) => sum + pending, 0);
     const dead = letters.letters.map(({ reason, detail }) => `${reason}: ${detail}`);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../src/core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { ContractRegistry, makeEnvelope, revokeKey, SeedSigner, succeedKey } from '../../../src/core/protocol/index.ts';
 import { HaltRegister, MachineBus, openKeys } from '../../../src/runtime/embedded/index.ts';
 import { crypto, Give, newId, Note, REALM, Risk, Say, Stop } from './terms.ts';
@@ -27,7 +27,7 @@ afterEach(async () => {
 });
 
 /** Passes notes on as it is told, keeps those that it gets, and hears what is said to all. */
-class Notes implements Room {
+class Notes implements Actor {
   readonly name = 'notes';
   readonly recordVersion = 1;
   readonly contracts = [Give, Note, Say];
@@ -42,7 +42,7 @@ class Notes implements Room {
     for (const { key } of records) this.#kept.add(key);
   }
 
-  handle(input: RoomInput, _: Context, out: Effects): void {
+  handle(input: ActorInput, _: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { type, data, source } = input.envelope;
     if (type === Say.type) return void heard.push(`${this.#of} ${source.slice(0, 5)} ${(data as { text: string }).text}`);
@@ -156,7 +156,7 @@ describe('hosts of one home', () => {
   });
 
   it('halt by rule when one of them brings a risky message that asked no gate', async () => {
-    const desk: Room = { name: 'desk', recordVersion: 1, contracts: [Risk], load() {}, handle() {}, query: () => null };
+    const desk: Actor = { name: 'desk', recordVersion: 1, contracts: [Risk], load() {}, handle() {}, query: () => null };
     const [a, b] = [await opens('a', { rooms: [() => desk] }), await opens('b', { contracts: [Risk] })];
     const spoken = { id: newId(), source: b.address, time: Date.now(), subject: '', audience: a.address };
     b.bus.send(makeEnvelope(Risk, { n: 1 }, spoken));

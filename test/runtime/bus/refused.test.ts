@@ -130,11 +130,11 @@ describe('the hub of a socket bus', () => {
     const on = { onMet() {}, onRenewed() {}, onFrame() {} };
     new SocketTrust({ ...options, identity: member(HUB).identity }, false).link(here!, null, {
       ...on,
-      onMet: (link) => link.cut({ reason: 'overloaded', detail: 'no place' }),
+      onMet: (link) => link.closeWithError({ reason: 'overloaded', detail: 'no place' }),
     });
     const why = await new Promise((resolve) => {
       const onBroken = (...said: unknown[]): void => resolve(said);
-      new SocketTrust({ ...options, identity: member(CHILD).identity, onBroken }, true).link(there!, nameOf(HUB), on).begin();
+      new SocketTrust({ ...options, identity: member(CHILD).identity, onBroken }, true).link(there!, nameOf(HUB), on).startHandshake();
     });
     expect(why).toEqual([{ reason: 'overloaded', detail: 'the other host reported: no place' }, nameOf(HUB), true]);
   });

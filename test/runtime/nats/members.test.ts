@@ -6,7 +6,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import type { Msg } from '@nats-io/transport-node';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { allHosts, type HostPlan, openHost, type OpenHost } from '../../../src/platform/open-host.ts';
-import type { Context, Effects, Room, RoomInput } from '../../../src/core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { NatsClient } from '../../../src/runtime/nats/index.ts';
 import { newId, REALM, Say } from '../bus/terms.ts';
@@ -32,12 +32,12 @@ describe.skipIf(!hasNats)('hosts that meet over a server (needs nats-server)', (
     rmSync(directory, { recursive: true });
   });
 
-  const notes = (of: string): Room => ({
+  const notes = (of: string): Actor => ({
     name: 'notes',
     recordVersion: 1,
     contracts: [Say],
     load() {},
-    handle(input: RoomInput, _: Context, out: Effects) {
+    handle(input: ActorInput, _: Context, out: Effects) {
       if (input.kind !== 'message') return;
       const { n, text } = input.envelope.data as { n: number; text: string };
       heard.push(`${of} ${text}`);

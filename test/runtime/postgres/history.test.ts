@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { livesOf } from '../../../src/runtime/embedded/store/journal.ts';
+import { groupByIncarnation } from '../../../src/runtime/embedded/store/journal.ts';
 import { PostgresHistory } from '../../../src/runtime/postgres/history.ts';
 import { indexHistory } from '../../../src/runtime/postgres/history-index.ts';
 import { inSnapshot, journalIn, WHOLE_LOG } from '../../../src/runtime/postgres/history-rows.ts';
@@ -44,7 +44,7 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       pruned: () => applyPrunings(database, host),
       tamper: (text, replacement) => database.query(replace, [host.id, text, replacement]),
       crash,
-      lives: async () => livesOf(await inSnapshot(database, (within) => Array.fromAsync(journalIn(within, host, WHOLE_LOG))), 0),
+      lives: async () => groupByIncarnation(await inSnapshot(database, (within) => Array.fromAsync(journalIn(within, host, WHOLE_LOG))), 0),
       wait: (promise) => promise,
       dispose: () => Promise.all(stores.map(crash)),
     };

@@ -7,7 +7,7 @@ import type {
   Journal,
   JournalClass,
   JournaledCommit,
-  JournaledLife,
+  JournaledIncarnation,
   JournalInput,
   Ledger,
   Opened,
@@ -38,7 +38,7 @@ export class SimJournal {
   }
 
   /** Every opening that is on the disk, oldest first. */
-  lives(): readonly JournaledLife[] {
+  lives(): readonly JournaledIncarnation[] {
     return [...this.#opened].map(([incarnation, records]) => {
       const gaps: string[] = [];
       const commits: JournaledCommit[] = [];

@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { defineContract, openHost, type Room, Type } from '../../../src/index.ts';
+import { defineContract, openHost, type Actor, Type } from '../../../src/index.ts';
 import { queryStore, readEntries, readStore } from '../../../src/runtime/embedded/store/index.ts';
 
 const Add = defineContract('tally.intent.add.v1', Type.Object({ amount: Type.Integer() }, { additionalProperties: false }));
 const RELEASED = gunzipSync(readFileSync(new URL('layout-3.db.gz', import.meta.url)));
 
-function tally(): Room {
+function tally(): Actor {
   let sum = 0;
   return {
     name: 'tally',

@@ -17,7 +17,7 @@ import { HistoryKeeper } from '../../../src/runtime/embedded/store/history-keepe
 import { fromHistory, SqliteHistory } from '../../../src/runtime/embedded/store/history.ts';
 import { PendingInputs, readJournal } from '../../../src/runtime/embedded/store/journal.ts';
 import { verifyLedger } from '../../../src/runtime/embedded/store/ledger-check.ts';
-import { readBurial } from '../../../src/runtime/embedded/store/ledger-page.ts';
+import { readDeadLetterEntry } from '../../../src/runtime/embedded/store/ledger-page.ts';
 import { ledgerWriter, Packet } from '../../../src/runtime/embedded/store/packing.ts';
 import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
 import { proveEntry } from '../../../src/runtime/embedded/store/proof.ts';
@@ -226,7 +226,7 @@ describe('pruning', () => {
     const checkpoints: string[] = [];
     for (let n = 1; n < 50; n += 7) {
       workInBlocks(n, n + 7, 5);
-      partition!.showWitness();
+      partition!.submitToWitness();
       checkpoints.push(readWitness(witness)!.logs[0]!.note);
     }
     work(50, 53);
@@ -290,7 +290,7 @@ describe('pruning', () => {
       [1, 3],
       [0, 0],
     ]);
-    expect(readBurial(path, 'timer/"x"')).toMatchObject({ sha256: 'a' });
+    expect(readDeadLetterEntry(path, 'timer/"x"')).toMatchObject({ sha256: 'a' });
     commit(
       [],
       records.map((one) => ({ ...one, value: null })),

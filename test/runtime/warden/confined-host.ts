@@ -5,20 +5,20 @@ import type { work } from '../../../src/core/contracts/index.ts';
 import type { ActivityIo } from '../../../src/runtime/embedded/activity.ts';
 import { seedingCaches } from '../../../src/features/run/adapters/environment/build-caches.ts';
 import { childEnv } from '../../../src/features/run/adapters/environment/env.ts';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
-import { connectWarden } from '../../../src/runtime/embedded/warden/client.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
+import { connectSupervisor } from '../../../src/runtime/embedded/warden/client.ts';
 import type { Wish } from './confined-machine.ts';
 
 type Request = Omit<Wish, 'access'> & { id: number; script: string; checkout: string; temp: string; access: work.Access };
 
 const base = process.argv[2]!;
 const repository = join(base, 'repo');
-const warden = await connectWarden({ run: '1', record: join(base, 'processes.jsonl'), sockets: join(base, 's') });
+const warden = await connectSupervisor({ run: '1', record: join(base, 'processes.jsonl'), sockets: join(base, 's') });
 process.on('disconnect', () => void warden.close());
 process.on('message', (request: Request) => void run(request));
 
 async function run({ id, script, checkout, temp, sandbox, access, baseline, passed = {}, options }: Request) {
-  const confined = confiner({ places: placesOf(repository), access })('test', repository, { exec: warden.exec } as ActivityIo);
+  const confined = confiner({ places: repositoryPlaces(repository), access })('test', repository, { exec: warden.exec } as ActivityIo);
   const from = { ...process.env, ...passed };
   const stop = new AbortController();
   const result = await (baseline ? seedingCaches(confined) : confined).exec(['sh', '-c', script], {

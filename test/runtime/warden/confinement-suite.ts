@@ -5,7 +5,7 @@ import { createServer } from 'node:net';
 import { spawn } from 'node:child_process';
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { confinedMachine } from './confined-machine.ts';
 import { until } from './world.ts';
 
@@ -80,7 +80,7 @@ export function confinementSuite(backend: string, nobody: boolean) {
   });
 
   it('writes to linked dependencies, and nobody else sees it', async () => {
-    const installed = placesOf(machine.path('repo'), { SKEIN_CACHE: machine.path('cache') }).prepared.slice(
+    const installed = repositoryPlaces(machine.path('repo'), { SKEIN_CACHE: machine.path('cache') }).prepared.slice(
       machine.path('').length + 1,
     );
     const directories = [

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
-import { connectWarden, detectSandbox } from '../../../src/runtime/embedded/index.ts';
+import { connectSupervisor, detectSandbox } from '../../../src/runtime/embedded/index.ts';
 import { alive, type Host, mark, say, startHost, until, world } from './world.ts';
 
 const { mode, why } = await detectSandbox();
@@ -78,7 +78,7 @@ describe('kill -9 of host and warden at once', () => {
     kill(host.process.pid!);
     await until('the warden is gone', () => gone(host.warden));
     expect(alive(host.marked).length).toBeGreaterThan(0);
-    const next = await connectWarden({ run: '1', record: place.record, sockets: place.sockets });
+    const next = await connectSupervisor({ run: '1', record: place.record, sockets: place.sockets });
     expect(next.cleaned.groups).toBe(1);
     expect(next.cleaned.escaped).toBeGreaterThanOrEqual(2);
     await until('everything is gone', () => alive(host.marked).length === 0);

@@ -1,6 +1,6 @@
 /** A host of its own process, to be killed by a test: starts one warden and one program, says both are there, and waits or hangs. */
 import { writeSync } from 'node:fs';
-import { connectWarden, type Sandbox } from '../../../src/runtime/embedded/index.ts';
+import { connectSupervisor, type Sandbox } from '../../../src/runtime/embedded/index.ts';
 
 export interface HostRequest {
   readonly record: string;
@@ -16,7 +16,7 @@ export interface HostRequest {
 
 if (process.argv[2] !== undefined) {
   const { record, sockets, argv, cwd, sandbox, hang, report } = JSON.parse(process.argv[2]) as HostRequest;
-  const warden = await connectWarden({ run: '1', record, sockets });
+  const warden = await connectSupervisor({ run: '1', record, sockets });
   const running = warden.exec(argv, {
     cwd,
     env: { PATH: process.env.PATH!, HOME: process.env.HOME!, WARDEN: String(warden.pid), WARDEN_SOCKET: warden.socket },

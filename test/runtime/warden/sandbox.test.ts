@@ -17,11 +17,11 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import {
-  connectWarden,
+  connectSupervisor,
   detectSandbox,
   type ExecResult,
   type Sandbox,
-  type WardenClient,
+  type SupervisorClient,
 } from '../../../src/runtime/embedded/index.ts';
 import type { HostRequest } from './host.ts';
 import { type World, world } from './world.ts';
@@ -193,11 +193,11 @@ const ask = (address: string): string =>
 
 describe('in a sandbox (full)', () => {
   let place: World;
-  let warden: WardenClient;
+  let warden: SupervisorClient;
   let server: Server;
   beforeAll(async () => {
     place = world('wörk dir');
-    warden = await connectWarden({ run: '3', record: place.record, sockets: place.sockets, graceMs: 200 });
+    warden = await connectSupervisor({ run: '3', record: place.record, sockets: place.sockets, graceMs: 200 });
     server = createServer((_, response) => response.end('outside'));
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
   });

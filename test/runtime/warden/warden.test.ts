@@ -4,19 +4,19 @@ import { getPriority } from 'node:os';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { connectWarden, type WardenClient } from '../../../src/runtime/embedded/index.ts';
-import { HELD } from '../../../src/runtime/embedded/warden/execution.ts';
+import { connectSupervisor, type SupervisorClient } from '../../../src/runtime/embedded/index.ts';
+import { WAIT_FOR_RELEASE } from '../../../src/runtime/embedded/warden/execution.ts';
 import { alive, mark, say, until, type World, world } from './world.ts';
 
 describe('a warden', () => {
   let place: World;
-  let warden: WardenClient;
+  let warden: SupervisorClient;
   let restarts = 0;
 
   beforeAll(async () => {
     place = world('wörk dir');
     const { record, sockets } = place;
-    warden = await connectWarden({ run: '7', record, sockets, graceMs: 200, onRestart: () => (restarts += 1) });
+    warden = await connectSupervisor({ run: '7', record, sockets, graceMs: 200, onRestart: () => (restarts += 1) });
   });
   afterAll(async () => {
     await warden.close();
@@ -66,7 +66,7 @@ describe('a warden', () => {
 
   it('never runs a held program whose warden dies before releasing it', async () => {
     const trace = join(place.home, 'ran');
-    const child = spawn('/bin/sh', ['-c', HELD, 'held', 'touch', trace], { stdio: ['ignore', 'ignore', 'ignore', 'pipe'] });
+    const child = spawn('/bin/sh', ['-c', WAIT_FOR_RELEASE, 'held', 'touch', trace], { stdio: ['ignore', 'ignore', 'ignore', 'pipe'] });
     const code = new Promise((resolve) => void child.once('exit', resolve));
     (child.stdio[3] as Writable).destroy();
     expect(await code).toBe(125);
@@ -240,7 +240,7 @@ describe('a warden', () => {
 describe('a halt', () => {
   it.each(['saves it', 'never saves it'])('lets a program finish refreshing a login, and ends it if it %s', async (outcome) => {
     const [place, marked] = [world(), mark()];
-    const warden = await connectWarden({ run: '8', record: place.record, sockets: place.sockets });
+    const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
     const [login, halted] = ['login', 'halted'].map((name) => join(place.options.cwd, name));
     writeFileSync(login, 'old');
     const save = outcome === 'saves it' ? 'printf new > next; mv next login' : 'true';
@@ -261,7 +261,7 @@ describe('a halt', () => {
   it('ends everything, and nothing starts after it, not under the next warden either', async () => {
     const place = world();
     const marked = mark();
-    const warden = await connectWarden({ run: '8', record: place.record, sockets: place.sockets });
+    const warden = await connectSupervisor({ run: '8', record: place.record, sockets: place.sockets });
     const result = await warden.exec(['sh', '-c', `echo here; sleep ${marked}`], {
       ...place.options,
       onStdout: () => void warden.halt(),
@@ -281,7 +281,7 @@ describe('a halt', () => {
   });
 
   it('refuses a directory of sockets with a name too long for one', async () => {
-    await expect(connectWarden({ run: '9', record: '/nowhere', sockets: `/tmp/${'x'.repeat(100)}` })).rejects.toThrow(
+    await expect(connectSupervisor({ run: '9', record: '/nowhere', sockets: `/tmp/${'x'.repeat(100)}` })).rejects.toThrow(
       'too long for a control socket',
     );
   });

@@ -6,7 +6,7 @@ import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it } from 'vitest';
 import { identityOf, type KeptRecords } from '../../../src/index.ts';
-import { KeptTasks, Work } from '../../../src/surfaces/a2a/work.ts';
+import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/work.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
 
 const sdk = { ...core, ...server };
@@ -31,9 +31,9 @@ async function serving(left: object | null = null, flags: readonly string[] = []
   const old = { id: 'old', status: { state: 'TASK_STATE_WORKING' }, history: [words], metadata: left };
   const kept = new Map(left === null ? [] : [['old', old]]);
   const put = async (key: string, value: typeof old): Promise<void> => void kept.set(key, value);
-  const tasks = new KeptTasks({ before: new Map(kept), put } as unknown as KeptRecords, sdk);
+  const tasks = new DurableTaskStore({ before: new Map(kept), put } as unknown as KeptRecords, sdk);
   const buses = new sdk.DefaultExecutionEventBusManager();
-  const work = new Work({ sdk, calls: { start } as unknown as Calls, flags, tasks, buses });
+  const work = new RunExecutor({ sdk, calls: { start } as unknown as Calls, flags, tasks, buses });
   const handler = new sdk.DefaultRequestHandler(sdk.AgentCard.fromJSON({}), tasks, work, buses);
   const context = new sdk.ServerCallContext();
   await work.restore();

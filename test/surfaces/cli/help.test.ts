@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { MESH_STRATEGIES } from '../../../src/features/mesh/index.ts';
 import { COMMANDS, GROUPS, SUGGESTIONS } from '../../../src/surfaces/cli/commands.ts';
-import { settingsOf } from '../../../src/surfaces/cli/config/config.ts';
+import { resolveSettings } from '../../../src/surfaces/cli/config/config.ts';
 import { parseFlags } from '../../../src/surfaces/shared/index.ts';
 import { anchorOf } from '../../../tools/docs/check.ts';
 import { skein } from './fake.ts';
@@ -70,7 +70,7 @@ describe.each(Object.entries(COMMANDS))('skein help %s', (name, command) => {
       const [word = ''] = parsed.value.words;
       // Not a sentence or a file.
       if (subcommandsOf(used).length > 0 && /^[a-z-]+$/.test(word)) expect(subcommandsOf(used), line).toContain(word);
-      if ('max-minutes' in COMMANDS[used].flags) expect(settingsOf(parsed.value, {}, {}).problem, line).toBeUndefined();
+      if ('max-minutes' in COMMANDS[used].flags) expect(resolveSettings(parsed.value, {}, {}).problem, line).toBeUndefined();
     }
   });
 });

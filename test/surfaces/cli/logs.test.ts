@@ -7,7 +7,7 @@ import { keepTranscript, lastEvents, takeTranscript } from '../../../src/feature
 import type { work } from '../../../src/core/contracts/index.ts';
 import { type TranscriptEntry, transcriptPath } from '../../../src/features/run/adapters/agents/transcript/events.ts';
 import { TranscriptWriter } from '../../../src/features/run/adapters/agents/transcript/writer.ts';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { ActivityWatch } from '../../../src/surfaces/shared/agent-activity.ts';
 import { eventsBetween, withSteps } from '../../../src/surfaces/cli/run/events.ts';
 import { frame, newsBetween } from '../../../src/surfaces/cli/run/progress.ts';
@@ -25,7 +25,7 @@ function repositoryWith(of: RunView) {
   const repository = mkdtempSync(join(tmpdir(), 'skein-logs-'));
   onTestFinished(() => rmSync(repository, { recursive: true }));
   const write = (id: string, entries: TranscriptEntry[], role?: 'reviewer') => {
-    const writer = new TranscriptWriter(transcriptPath(placesOf(repository), RUN, { task: id, fence: 1, role }));
+    const writer = new TranscriptWriter(transcriptPath(repositoryPlaces(repository), RUN, { task: id, fence: 1, role }));
     writer.write(entries);
     writer.close();
   };
@@ -127,7 +127,7 @@ describe('progress and status', () => {
     const watch = new ActivityWatch(repository, RUN);
     const now = view([working('Parser'), working('987')]);
     watch.poll(now);
-    const lines = (linesMax: number) => frame(now, T0, STYLE, 12, new Map(), { of: (each) => watch.of(each), linesMax });
+    const lines = (linesMax: number) => frame(now, T0, STYLE, 12, new Map(), { of: (each) => watch.forTask(each), linesMax });
     expect([lines(9)[2], lines(9)[4]]).toEqual(['     denied: Fetch not allowed - "Looking  now"', '     "two"']);
     expect(lines(3)).toHaveLength(4);
   });

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { runSoak } from '../../../src/surfaces/cli/fleet/soak/run.ts';
-import { verdictOf } from '../../../src/surfaces/cli/fleet/soak/verdict.ts';
+import { judgeSoakRun } from '../../../src/surfaces/cli/fleet/soak/verdict.ts';
 import { documentOf, newHome } from '../../features/fleet/running-fleets.ts';
 import { scratchProject } from '../../manual/examples.ts';
 
@@ -21,7 +21,7 @@ it('finds a planted leak of memory and of files', { timeout: 300_000 }, async ()
   const target = { file: 'fleet.ts', input: `${cwd}/jobs.jsonl`, home: newHome(), cwd, env };
   const { value: run } = await runSoak({ ...target, seconds: 2, rate: 60, kills: 0 });
   expect(run.inputs).toMatchObject({ sent: 120, completed: 120, lost: 0, doubled: 0 });
-  const { verdict, findings } = verdictOf(run, { seconds: 0, inputs: 0 });
+  const { verdict, findings } = judgeSoakRun(run, { seconds: 0, inputs: 0 });
   expect([verdict, findings.map(({ kind }) => kind)]).toEqual(['failed', expect.arrayContaining(['memory', 'handles'])]);
 });
 

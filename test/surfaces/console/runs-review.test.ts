@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LocalForge } from '../../../examples/watch/local-forge.ts';
 import { transcriptPath } from '../../../src/features/run/adapters/index.ts';
 import { watchFleet } from '../../../src/index.ts';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { scene, team } from '../../operations/coding/scene.ts';
 import { startApi } from '../http/fixture.ts';
@@ -93,7 +93,7 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
     const messages = [MARKDOWN, `${'>'.repeat(3000)} deep`].map(
       (text) => `${JSON.stringify({ at: 1, type: 'message', text })}\n`,
     );
-    appendFileSync(transcriptPath(placesOf(top), '1', { task: 'ship', fence: 1 }), messages.join(''));
+    appendFileSync(transcriptPath(repositoryPlaces(top), '1', { task: 'ship', fence: 1 }), messages.join(''));
     await ui.goto('/runs/1/tasks/ship?attempt=1&tab=transcript');
     await ui.see('const', '.runs-log .hljs-keyword');
     await ui.see(/concealed.*<u>raw<\/u>.*> deep/s, '.runs-log');

@@ -2,7 +2,7 @@
 import { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { personOf } from '../../../src/surfaces/http/access/claims.ts';
+import { personFromClaims } from '../../../src/surfaces/http/access/claims.ts';
 import { Sessions } from '../../../src/surfaces/http/access/sessions.ts';
 import { recordedName } from '../../../src/surfaces/http/person.ts';
 import { hasOpenssl, issue } from '../../cluster/security/certificates.ts';
@@ -114,7 +114,7 @@ test('roles come from groups, verified addresses and subjects', () => {
     ['1', [{ email: '\u212Aim@example.com', email_verified: true }], '%e2%84%aaim@example.com', []],
     ['1', [{ email: 'token:ci@example.com', email_verified: true }], 'sub:1', []],
   ])
-    expect(personOf(subject, sources, { grants, groupsClaim: 'realm.roles' })).toEqual({ name, roles, how: 'oidc' });
+    expect(personFromClaims(subject, sources, { grants, groupsClaim: 'realm.roles' })).toEqual({ name, roles, how: 'oidc' });
 });
 
 test('recorded names are short, plain and distinct', () => {

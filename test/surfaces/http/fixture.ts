@@ -4,7 +4,7 @@ import { expect } from 'vitest';
 import type { FleetDefinition, OpenFleetOptions } from '../../../src/features/fleet/index.ts';
 import { processSurface } from '../../../src/surfaces/cli/index.ts';
 import { openAccess, serveApi, type ServeOptions } from '../../../src/surfaces/http/index.ts';
-import { makeHome } from '../../../src/platform/index.ts';
+import { createStateDirectory } from '../../../src/platform/index.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
 
 interface ApiOptions extends Partial<ServeOptions> {
@@ -25,7 +25,7 @@ export type Api = Awaited<ReturnType<typeof startApi>>;
 
 /** Call it in `beforeAll`, and `close` in `afterAll`, which fails if any request caused an internal error. */
 export async function startApi({ fleets = [], open, cwd = newHome(), home = join(cwd, '.skein'), ...options }: ApiOptions = {}) {
-  makeHome(home);
+  createStateDirectory(home);
   const running = await Promise.all(fleets.map((definition) => definition.open({ home, ...open })));
   const surface = { ...processSurface(), cwd };
   const real = await openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false });

@@ -162,7 +162,7 @@ test('a request that never arrives is cut off', async () => {
 
 test('only the most recent clients are remembered', () => {
   const clients = new Clients(1, 1);
-  const [silent, active] = [clients.of('silent'), clients.of('active')];
-  for (let i = 0; i < 5000; i++) clients.of(i % 1000 === 0 ? 'active' : `client ${i}`);
-  expect([clients.of('silent') === silent, clients.of('active') === active]).toEqual([false, true]);
+  const [silent, active] = [clients.get('silent'), clients.get('active')];
+  for (let i = 0; i < 5000; i++) clients.get(i % 1000 === 0 ? 'active' : `client ${i}`);
+  expect([clients.get('silent') === silent, clients.get('active') === active]).toEqual([false, true]);
 });

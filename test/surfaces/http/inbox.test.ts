@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { haltsIn, operatorKey } from '../../../src/platform/index.ts';
-import { Source } from '../../../src/surfaces/http/routes/inbox-sources.ts';
+import { CachedSource } from '../../../src/surfaces/http/routes/inbox-sources.ts';
 import { type Api, startApi } from './fixture.ts';
 import { disputedMemory, itemsOf, ledgerOf, letterPath, MARKUP, Order, till } from './inbox-fixture.ts';
 
@@ -143,7 +143,7 @@ test('with named operators, the server can halt, but no role lets it approve or 
 
 test('many requests share one read of a source, an action causes another, and a failure is not an empty list', async () => {
   let reads = 0;
-  const source = new Source('the tray', 3_600_000, async (_, reading) => {
+  const source = new CachedSource('the tray', 3_600_000, async (_, reading) => {
     if (++reads > 1) throw new Error('it is jammed');
     reading.items.push('paper');
   });

@@ -3,7 +3,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { changedFiles, filePatch } from '../../../src/features/run/index.ts';
 import { agent, defineContract, fleet, openRuns, Type } from '../../../src/index.ts';
-import { placesOf } from '../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { typedHere } from '../../features/run/process.ts';
 import { git, repository } from '../../features/run/repositories.ts';
 import { scene, team } from '../../operations/coding/scene.ts';
@@ -180,7 +180,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
   });
 
   it('still detects a changed record after a landing was recorded', async () => {
-    const database = new DatabaseSync(placesOf(run.top).store('1'));
+    const database = new DatabaseSync(repositoryPlaces(run.top).store('1'));
     database.exec(`UPDATE record SET value = replace(value, '"cancelledBy":"ada"', '"cancelledBy":"eve"')`);
     database.close();
     expect(await run.fleet.verify('1')).toMatchObject({ value: { sound: false } });

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { OverloadedError } from '../../../src/core/kernel/index.ts';
 import { Type } from '../../../src/core/protocol/index.ts';
-import { streamOf } from '../../../src/surfaces/http/events.ts';
+import { toResponseStream } from '../../../src/surfaces/http/events.ts';
 import { PAGE, Page, paginate } from '../../../src/surfaces/http/pagination.ts';
 import { route, streamRoute } from '../../../src/surfaces/http/route.ts';
 import { type Api, startApi } from './fixture.ts';
@@ -149,7 +149,7 @@ test('a silent stream sends heartbeats and loses no event', async () => {
     yield 'event';
   }
   const seen = [];
-  for await (const chunk of streamOf(source(), 'beat', 1)) if (seen.push(Buffer.from(chunk).toString()) === 2) gate.resolve();
+  for await (const chunk of toResponseStream(source(), 'beat', 1)) if (seen.push(Buffer.from(chunk).toString()) === 2) gate.resolve();
   expect(seen.join(' ')).toMatch(/^beat (beat )+event$/);
 });
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { creditOf } from '../../../src/features/run/reputation/credit.ts';
+import { runCredit } from '../../../src/features/run/reputation/credit.ts';
 import type { ReportData } from '../../../src/surfaces/report/data.ts';
 import { reportPage } from '../../../src/surfaces/report/page.ts';
 import { attempt, mixed, task, view } from '../cli/fake.ts';
@@ -136,7 +136,7 @@ describe('credit of a run', () => {
       }),
       task('u', 'title', { state: 'open', attempts: [attempt({ agent: 'b', vet: vet(['w']), outcome: 'refused' })] }),
     ]);
-    expect(creditOf(run)).toEqual({
+    expect(runCredit(run)).toEqual({
       items: 3,
       unlisted: 0,
       shares: [
@@ -149,7 +149,7 @@ describe('credit of a run', () => {
 
   test('of a larger run sums to the items that were closed', () => {
     const data: ReportData = rich();
-    const { items, shares } = creditOf(data.view);
+    const { items, shares } = runCredit(data.view);
     expect(items).toBeGreaterThan(30);
     expect(shares.reduce((sum, each) => sum + each.share, 0)).toBeCloseTo(items, 9);
   });

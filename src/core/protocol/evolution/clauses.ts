@@ -5,7 +5,7 @@
  * lazy form of the normal form of Habib et al., 2021.
  */
 import { isSchemaObject, type Bundle, type JsonSchema, type SchemaObject, standalone } from '../json-schema.ts';
-import { checking } from '../schema.ts';
+import { validatorLibrary } from '../schema.ts';
 
 /** A schema with the bundle in which its references are resolved. A list of parts means their conjunction. */
 export interface Part {
@@ -91,7 +91,7 @@ const TYPES = ['null', 'boolean', 'number', 'string', 'array', 'object'];
 export function satisfies(parts: readonly Part[], value: unknown): boolean {
   return parts.every(({ schema, of }) => {
     if (typeof schema === 'boolean') return schema;
-    return checking().Check(standalone(schema, of.defs), value);
+    return validatorLibrary().Check(standalone(schema, of.defs), value);
   });
 }
 
@@ -104,9 +104,9 @@ export function deref(part: Part): Part {
 
 export const negation = (part: Part): Part => ({ schema: { not: part.schema }, of: part.of });
 
-/** The schema without its combinators and the keywords in `less`, or `true` if nothing remains. */
-export function baseOf(schema: SchemaObject, less: readonly string[] = []): JsonSchema {
-  const entries = Object.entries(schema).filter(([keyword]) => !COMBINATORS.includes(keyword) && !less.includes(keyword));
+/** The schema without its combinators and the keywords in `omitted`, or `true` if nothing remains. */
+export function baseSchema(schema: SchemaObject, omitted: readonly string[] = []): JsonSchema {
+  const entries = Object.entries(schema).filter(([keyword]) => !COMBINATORS.includes(keyword) && !omitted.includes(keyword));
   return entries.length === 0 ? true : Object.fromEntries(entries);
 }
 
@@ -114,7 +114,7 @@ export function baseOf(schema: SchemaObject, less: readonly string[] = []): Json
  * Returns the schema's choices, each as a list of alternatives that are conjunctions of parts. A dependency is a choice too:
  * either the property is absent, or it is present along with what it requires.
  */
-export function alternativesOf({ schema, of }: Part): Part[][][] {
+export function schemaChoices({ schema, of }: Part): Part[][][] {
   if (typeof schema === 'boolean') return [];
   const part = (each: unknown): Part => ({ schema: each as JsonSchema, of });
   const out: Part[][][] = [];
@@ -140,7 +140,7 @@ export function alternativesOf({ schema, of }: Part): Part[][][] {
 }
 
 /** Alternatives whose union is the conjunction of `parts`. Throws `Undecided` when there are too many. */
-export function clausesOf(parts: readonly Part[], effort: Effort): Clause[] {
+export function toClauses(parts: readonly Part[], effort: Effort): Clause[] {
   const out: Clause[] = [];
   const expand = (todo: readonly Part[], origin: readonly Part[], choices: readonly Part[][][], refs: number): void => {
     effort.spend();
@@ -159,23 +159,23 @@ export function clausesOf(parts: readonly Part[], effort: Effort): Clause[] {
       }
       if (Array.isArray(schema.allOf)) queue.push(...schema.allOf.map((each) => ({ schema: each as JsonSchema, of })));
       if (schema.not !== undefined) base.push({ schema: { not: schema.not }, of });
-      open.push(...alternativesOf(part));
+      open.push(...schemaChoices(part));
       // `unevaluated*` depends on the sibling keywords that are expanded here. Dropping it only makes the clause accept more.
-      const rest = baseOf(schema, ['unevaluatedProperties', 'unevaluatedItems']);
+      const rest = baseSchema(schema, ['unevaluatedProperties', 'unevaluatedItems']);
       if (rest !== true) base.push({ schema: rest, of });
     }
     const [choice, ...later] = open;
     if (choice === undefined) {
-      leaf(base, out);
+      addLeafClauses(base, out);
       if (out.length > CLAUSES_MAX) throw new Undecided(`more than ${CLAUSES_MAX} alternatives in one place`);
-    } else for (const way of choice) expand(way, base, later, refs);
+    } else for (const alternative of choice) expand(alternative, base, later, refs);
   };
   expand(parts, [], [], 0);
   return out;
 }
 
 /** Adds the clauses of a conjunction without alternatives: one for each allowed value, or else one for each allowed type. */
-function leaf(base: readonly Part[], out: Clause[]): void {
+function addLeafClauses(base: readonly Part[], out: Clause[]): void {
   let values: readonly unknown[] | null = null;
   let types = new Set(TYPES);
   for (const { schema } of base as readonly { schema: SchemaObject }[]) {
@@ -199,7 +199,7 @@ function leaf(base: readonly Part[], out: Clause[]): void {
   for (const kind of ['number', 'string', 'array', 'object'] as const) {
     if (!types.has(kind)) continue;
     const origin = [...base, { schema: { type: kind }, of: NO_BUNDLE }];
-    const clause = { number: numbers, string: strings, array: arrays, object: objects }[kind](base);
+    const clause = { number: numberClause, string: stringClause, array: arrayClause, object: objectClause }[kind](base);
     if (!emptyBounds(clause)) out.push({ ...clause, origin });
   }
 }
@@ -220,7 +220,7 @@ const atLeast = (base: readonly Part[], keyword: string): number =>
 const atMost = (base: readonly Part[], keyword: string): number =>
   schemas(base).reduce((least, { [keyword]: value }) => (typeof value === 'number' && value < least ? value : least), Infinity);
 
-function numbers(base: readonly Part[]): NumberClause {
+function numberClause(base: readonly Part[]): NumberClause {
   let [min, minOpen, max, maxOpen, integer] = [-Infinity, false, Infinity, false, false];
   const multiples: number[] = [];
   for (const schema of schemas(base)) {
@@ -240,12 +240,12 @@ function numbers(base: readonly Part[]): NumberClause {
   return { kind: 'number', min, minOpen, max, maxOpen, integer, multiples };
 }
 
-function strings(base: readonly Part[]): Omit<Extract<Clause, { kind: 'string' }>, 'origin'> {
+function stringClause(base: readonly Part[]): Omit<Extract<Clause, { kind: 'string' }>, 'origin'> {
   const patterns = schemas(base).flatMap(({ pattern }) => (typeof pattern === 'string' ? [pattern] : []));
   return { kind: 'string', min: Math.ceil(atLeast(base, 'minLength')), max: Math.floor(atMost(base, 'maxLength')), patterns };
 }
 
-function arrays(base: readonly Part[]): ArrayClause {
+function arrayClause(base: readonly Part[]): ArrayClause {
   const layers = base.filter(
     ({ schema }) => isSchemaObject(schema) && (schema.items !== undefined || schema.prefixItems !== undefined),
   );
@@ -260,7 +260,7 @@ function arrays(base: readonly Part[]): ArrayClause {
   return { kind: 'array', min: Math.ceil(atLeast(base, 'minItems')), max, unique, layers };
 }
 
-function objects(base: readonly Part[]): ObjectClause {
+function objectClause(base: readonly Part[]): ObjectClause {
   const required = new Set(
     schemas(base).flatMap((schema) => (Array.isArray(schema.required) ? (schema.required as string[]) : [])),
   );
@@ -294,13 +294,13 @@ export function prefixLength({ layers }: ArrayClause): number {
   );
 }
 
-export function namesOf({ layers, required }: ObjectClause): Set<string> {
+export function declaredNames({ layers, required }: ObjectClause): Set<string> {
   const names = new Set(required);
   for (const { schema } of layers) for (const name of Object.keys((schema as SchemaObject).properties ?? {})) names.add(name);
   return names;
 }
 
-export function patternsOf({ layers }: ObjectClause): Set<string> {
+export function propertyPatterns({ layers }: ObjectClause): Set<string> {
   return new Set(layers.flatMap(({ schema }) => Object.keys((schema as SchemaObject).patternProperties ?? {})));
 }
 
@@ -308,7 +308,7 @@ export function patternsOf({ layers }: ObjectClause): Set<string> {
  * The constraints on the property `name`. If `name` is null, the constraints on any undeclared property whose name matches
  * exactly the patterns in `matched`.
  */
-export function propertyOf({ layers }: ObjectClause, name: string | null, matched: ReadonlySet<string>): Part[] {
+export function propertyConstraints({ layers }: ObjectClause, name: string | null, matched: ReadonlySet<string>): Part[] {
   return layers.flatMap(({ schema, of }) => {
     const whole = schema as SchemaObject;
     const properties = (whole.properties ?? {}) as Readonly<Record<string, JsonSchema>>;

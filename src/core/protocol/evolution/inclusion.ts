@@ -8,24 +8,24 @@ import { canonicalJson } from '../../kernel/index.ts';
 import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-schema.ts';
 import {
   type ArrayClause,
-  baseOf,
+  baseSchema,
   type Clause,
-  clausesOf,
+  toClauses,
   deref,
   type Effort,
   itemAt,
-  namesOf,
+  declaredNames,
   NO_BUNDLE,
   type NumberClause,
   type ObjectClause,
   type Part,
-  patternsOf,
+  propertyPatterns,
   prefixLength,
-  propertyOf,
+  propertyConstraints,
   satisfies,
   Undecided,
 } from './clauses.ts';
-import { type Language, languageOf, lengthLanguage, patternOfWords, stringsIncluded } from './pattern.ts';
+import { type Language, compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
 
 export interface NotShown {
   /** The location in the document, such as `/order/lines/0/price`. `*` stands for any item or property. */
@@ -37,7 +37,7 @@ const DEPTH_MAX = 48; // the deepest document level before the answer is "unsure
 const EMPTY_DEPTH_MAX = 6;
 const NESTING_MAX = 500; // nested goals; well below the stack limit and well above real schemas
 const SPLITS_MAX = 3; // nested case splits to prove one union
-const SPLIT_WAYS_MAX = 64;
+const SPLIT_CASES_MAX = 64;
 const PATTERNS_MAX = 4; // property name patterns per object, giving up to 16 combinations
 
 export class Inclusion {
@@ -46,7 +46,7 @@ export class Inclusion {
    * The inclusions being proven, each with the depth at which it began. One that recurs at a greater depth is the induction
    * hypothesis.
    */
-  readonly #shown = new Map<string, number>();
+  readonly #inProgress = new Map<string, number>();
   readonly #ids = new Map<object, number>();
   #nesting = 0;
 
@@ -55,26 +55,26 @@ export class Inclusion {
   }
 
   /** Proves that `inner` is included in `outer`. Returns null on success. */
-  show(inner: readonly Part[], outer: readonly Part[], path = '', depth = 0): NotShown | null {
+  prove(inner: readonly Part[], outer: readonly Part[], path = '', depth = 0): NotShown | null {
     this.#effort.spend();
     const goals = outer.filter((part) => part.schema !== true && !inner.some((each) => this.#same(each, part)));
     if (goals.length === 0) return null;
     if (depth > DEPTH_MAX) throw new Undecided(`${path || '/'}: the schema is nested too deeply to compare`);
     const key = `${this.#key(inner)}<${this.#key(goals)}`;
-    const before = this.#shown.get(key);
+    const before = this.#inProgress.get(key);
     if (before !== undefined && before < depth) return null;
-    if (before === undefined) this.#shown.set(key, depth);
+    if (before === undefined) this.#inProgress.set(key, depth);
     try {
-      for (const clause of clausesOf(inner, this.#effort)) {
+      for (const clause of toClauses(inner, this.#effort)) {
         if (this.#isEmpty(clause, 0)) continue;
         for (const goal of goals) {
-          const not = this.#fits(clause, goal, path, depth, 0);
-          if (not !== null) return not;
+          const failure = this.#fits(clause, goal, path, depth, 0);
+          if (failure !== null) return failure;
         }
       }
       return null;
     } finally {
-      if (before === undefined) this.#shown.delete(key);
+      if (before === undefined) this.#inProgress.delete(key);
     }
   }
 
@@ -99,51 +99,51 @@ export class Inclusion {
         ? null
         : { path, rule: `${JSON.stringify(clause.value)?.slice(0, 80)} is not allowed` };
     const part = (each: unknown): Part => ({ schema: each as JsonSchema, of });
-    const one = (each: Part): NotShown | null => this.#fits(clause, each, path, depth, splits);
-    let not: NotShown | null = null;
-    if (schema.$ref !== undefined) not ??= one(deref(goal));
-    if (Array.isArray(schema.allOf)) for (const each of schema.allOf) not ??= one(part(each));
-    if (Array.isArray(schema.anyOf)) not ??= this.#union(clause, schema.anyOf.map(part), path, depth, splits, false);
-    if (Array.isArray(schema.oneOf)) not ??= this.#union(clause, schema.oneOf.map(part), path, depth, splits, true);
-    if (schema.not !== undefined && not === null && !this.#apart(clause, part(schema.not), depth)) not = { path, rule: 'not' };
+    const fitsGoal = (each: Part): NotShown | null => this.#fits(clause, each, path, depth, splits);
+    let failure: NotShown | null = null;
+    if (schema.$ref !== undefined) failure ??= fitsGoal(deref(goal));
+    if (Array.isArray(schema.allOf)) for (const each of schema.allOf) failure ??= fitsGoal(part(each));
+    if (Array.isArray(schema.anyOf)) failure ??= this.#union(clause, schema.anyOf.map(part), path, depth, splits, false);
+    if (Array.isArray(schema.oneOf)) failure ??= this.#union(clause, schema.oneOf.map(part), path, depth, splits, true);
+    if (schema.not !== undefined && failure === null && !this.#isDisjoint(clause, part(schema.not), depth)) failure = { path, rule: 'not' };
     if (schema.if !== undefined) {
       const condition = part(schema.if);
       const branch = (with_: Part, then: unknown): NotShown | null =>
-        then === undefined ? null : this.#each([...clause.origin, with_], part(then), path, depth, splits);
-      not ??= branch(condition, schema.then);
-      not ??= branch(part({ not: schema.if }), schema.else);
+        then === undefined ? null : this.#allClausesFit([...clause.origin, with_], part(then), path, depth, splits);
+      failure ??= branch(condition, schema.then);
+      failure ??= branch(part({ not: schema.if }), schema.else);
     }
-    if (clause.kind === 'object') not ??= this.#dependencies(clause, schema, part, path, depth, splits);
-    if (not !== null) return not;
-    const base = baseOf(schema);
+    if (clause.kind === 'object') failure ??= this.#dependencies(clause, schema, part, path, depth, splits);
+    if (failure !== null) return failure;
+    const base = baseSchema(schema);
     return base === true ? null : this.#base(clause, { schema: base, of }, path, depth, splits);
   }
 
-  #each(inner: readonly Part[], goal: Part, path: string, depth: number, splits: number): NotShown | null {
-    for (const clause of clausesOf(inner, this.#effort)) {
+  #allClausesFit(inner: readonly Part[], goal: Part, path: string, depth: number, splits: number): NotShown | null {
+    for (const clause of toClauses(inner, this.#effort)) {
       if (this.#isEmpty(clause, 0)) continue;
-      const not = this.#fits(clause, goal, path, depth, splits);
-      if (not !== null) return not;
+      const failure = this.#fits(clause, goal, path, depth, splits);
+      if (failure !== null) return failure;
     }
     return null;
   }
 
-  #union(clause: Clause, parts: readonly Part[], path: string, depth: number, splits: number, one: boolean): NotShown | null {
+  #union(clause: Clause, parts: readonly Part[], path: string, depth: number, splits: number, isOneOf: boolean): NotShown | null {
     let first: NotShown | null = null;
     for (const part of parts) {
-      const not = this.#fits(clause, part, path, depth, splits);
-      if (not === null) {
-        if (!one || parts.every((other) => other === part || this.#apart(clause, other, depth))) return null;
+      const failure = this.#fits(clause, part, path, depth, splits);
+      if (failure === null) {
+        if (!isOneOf || parts.every((other) => other === part || this.#isDisjoint(clause, other, depth))) return null;
         first = { path, rule: 'oneOf: two alternatives could both match' };
-      } else first ??= not;
+      } else first ??= failure;
     }
     const goal: Part = {
-      schema: { [one ? 'oneOf' : 'anyOf']: parts.map(({ schema }) => schema) },
+      schema: { [isOneOf ? 'oneOf' : 'anyOf']: parts.map(({ schema }) => schema) },
       of: parts[0]?.of ?? NO_BUNDLE,
     };
     return this.#split(clause, goal, parts, path, depth, splits)
       ? null
-      : { path, rule: parts.length === 1 ? first!.rule : one ? 'oneOf' : 'anyOf' };
+      : { path, rule: parts.length === 1 ? first!.rule : isOneOf ? 'oneOf' : 'anyOf' };
   }
 
   #dependencies(
@@ -156,26 +156,26 @@ export class Inclusion {
   ): NotShown | null {
     const present = (name: string): readonly Part[] => [...clause.origin, part({ required: [name] })];
     for (const [name, names] of Object.entries(schema.dependentRequired ?? {})) {
-      const not = this.#each(present(name), part({ required: names }), path, depth, splits);
-      if (not !== null) return { path, rule: `dependentRequired ${name}` };
+      const failure = this.#allClausesFit(present(name), part({ required: names }), path, depth, splits);
+      if (failure !== null) return { path, rule: `dependentRequired ${name}` };
     }
     for (const [name, each] of Object.entries(schema.dependentSchemas ?? {})) {
-      const not = this.#each(present(name), part(each), path, depth, splits);
-      if (not !== null) return { path, rule: `dependentSchemas ${name}` };
+      const failure = this.#allClausesFit(present(name), part(each), path, depth, splits);
+      if (failure !== null) return { path, rule: `dependentSchemas ${name}` };
     }
     return null;
   }
 
   /** True if it is proven that no document satisfies both. */
-  #apart(clause: Clause, other: Part, depth: number): boolean {
+  #isDisjoint(clause: Clause, other: Part, depth: number): boolean {
     // They are disjoint if one of the clause's `not` constraints already covers `other`.
     for (const each of clause.origin) {
       if (isSchemaObject(each.schema) && each.schema.not !== undefined) {
         const excluded: Part = { schema: each.schema.not as JsonSchema, of: each.of };
-        if (this.#same(excluded, other) || this.show([other], [excluded], '', depth) === null) return true;
+        if (this.#same(excluded, other) || this.prove([other], [excluded], '', depth) === null) return true;
       }
     }
-    return clausesOf([...clause.origin, other], this.#effort).every((both) => this.#isEmpty(both, 0));
+    return toClauses([...clause.origin, other], this.#effort).every((both) => this.#isEmpty(both, 0));
   }
 
   // ---- case splits ----
@@ -186,47 +186,47 @@ export class Inclusion {
    */
   #split(clause: Clause, goal: Part, parts: readonly Part[], path: string, depth: number, splits: number): boolean {
     if (splits >= SPLITS_MAX) return false;
-    const cut = (pieces: readonly SchemaObject[]): boolean =>
+    const allCasesFit = (pieces: readonly SchemaObject[]): boolean =>
       pieces.length > 0 &&
       pieces.every(
-        (piece) => this.#each([...clause.origin, { schema: piece, of: NO_BUNDLE }], goal, path, depth, splits + 1) === null,
+        (piece) => this.#allClausesFit([...clause.origin, { schema: piece, of: NO_BUNDLE }], goal, path, depth, splits + 1) === null,
       );
-    if (clause.kind === 'number') return cut(this.#pieces(clause, parts));
+    if (clause.kind === 'number') return allCasesFit(this.#splitRange(clause, parts));
     if (clause.kind === 'array' && clause.max <= 8) {
       if (clause.max === clause.min) return false;
-      return cut(
+      return allCasesFit(
         Array.from({ length: clause.max - clause.min + 1 }, (_, i) => ({ minItems: clause.min + i, maxItems: clause.min + i })),
       );
     }
     if (clause.kind !== 'object') return false;
-    for (const name of namesOf(clause)) {
-      const own = propertyOf(clause, name, new Set());
+    for (const name of declaredNames(clause)) {
+      const own = propertyConstraints(clause, name, new Set());
       if (!clause.required.has(name)) {
         if (own.some((each) => each.schema === false)) continue;
-        if (cut([{ required: [name] }, { properties: { [name]: false } }])) return true;
+        if (allCasesFit([{ required: [name] }, { properties: { [name]: false } }])) return true;
         continue;
       }
-      const ways = clausesOf(own, this.#effort);
-      const kinds = new Set(ways.map((way) => (way.kind === 'value' ? typeOf(way.value) : way.kind)));
-      if (ways.length > 1 && ways.length <= SPLIT_WAYS_MAX && ways.every((way) => way.kind === 'value')) {
-        if (cut(ways.map((way) => ({ properties: { [name]: { const: way.value } } })))) return true;
-      } else if (kinds.size > 1 && cut([...kinds].map((type) => ({ properties: { [name]: { type } } })))) return true;
+      const alternatives = toClauses(own, this.#effort);
+      const kinds = new Set(alternatives.map((alternative) => (alternative.kind === 'value' ? jsonType(alternative.value) : alternative.kind)));
+      if (alternatives.length > 1 && alternatives.length <= SPLIT_CASES_MAX && alternatives.every((alternative) => alternative.kind === 'value')) {
+        if (allCasesFit(alternatives.map((alternative) => ({ properties: { [name]: { const: alternative.value } } })))) return true;
+      } else if (kinds.size > 1 && allCasesFit([...kinds].map((type) => ({ properties: { [name]: { type } } })))) return true;
     }
     return false;
   }
 
-  #pieces(clause: NumberClause, parts: readonly Part[]): SchemaObject[] {
-    if (clause.integer && clause.max - clause.min < SPLIT_WAYS_MAX)
+  #splitRange(clause: NumberClause, parts: readonly Part[]): SchemaObject[] {
+    if (clause.integer && clause.max - clause.min < SPLIT_CASES_MAX)
       return Array.from({ length: clause.max - clause.min + 1 }, (_, i) => ({ const: clause.min + i }));
-    const cuts = new Map<number, boolean>();
+    const boundaries = new Map<number, boolean>();
     for (const part of parts) {
-      for (const each of clausesOf([part], this.#effort)) {
+      for (const each of toClauses([part], this.#effort)) {
         if (each.kind !== 'number') continue;
-        if (Number.isFinite(each.max)) cuts.set(each.max, each.maxOpen);
-        if (Number.isFinite(each.min)) cuts.set(each.min, !each.minOpen);
+        if (Number.isFinite(each.max)) boundaries.set(each.max, each.maxOpen);
+        if (Number.isFinite(each.min)) boundaries.set(each.min, !each.minOpen);
       }
     }
-    for (const [at, below] of cuts) {
+    for (const [at, below] of boundaries) {
       if (at <= clause.min || at >= clause.max) continue;
       return below ? [{ exclusiveMaximum: at }, { minimum: at }] : [{ maximum: at }, { exclusiveMinimum: at }];
     }
@@ -237,28 +237,28 @@ export class Inclusion {
 
   #base(clause: Exclude<Clause, { kind: 'value' }>, goal: Part, path: string, depth: number, splits: number): NotShown | null {
     const schema = goal.schema as SchemaObject;
-    const because = (rule: string): NotShown => ({ path, rule });
+    const failWith = (rule: string): NotShown => ({ path, rule });
     if (schema.type !== undefined) {
       const types = [schema.type].flat() as string[];
       const fits = types.includes(clause.kind) || (clause.kind === 'number' && types.includes('integer') && clause.integer);
-      if (!fits) return because(`type: ${clause.kind} is not ${types.join(' or ')}`);
+      if (!fits) return failWith(`type: ${clause.kind} is not ${types.join(' or ')}`);
     }
     // These depend on all sibling keywords, and the validator also applies them to other types, so no proof is attempted.
     for (const keyword of ['unevaluatedProperties', 'unevaluatedItems']) {
-      if (schema[keyword] !== undefined) return because(keyword);
+      if (schema[keyword] !== undefined) return failWith(keyword);
     }
     const sets = Object.hasOwn(schema, 'const') ? [schema.const] : Array.isArray(schema.enum) ? schema.enum : null;
     if (sets !== null) {
       const parts = sets.map((value) => ({ schema: { const: value }, of: NO_BUNDLE }));
       const { const: _const, enum: _enum, ...rest } = schema;
-      if (sets.length === 0 || splits >= SPLITS_MAX || !this.#finite(clause, parts)) return because('enum');
+      if (sets.length === 0 || splits >= SPLITS_MAX || !this.#isWithinEnum(clause, parts)) return failWith('enum');
       return Object.keys(rest).length === 0 ? null : this.#fits(clause, { schema: rest, of: goal.of }, path, depth, splits);
     }
     switch (clause.kind) {
       case 'number':
-        return this.#number(clause, schema, because);
+        return this.#number(clause, schema, failWith);
       case 'string':
-        return this.#string(clause, schema, because);
+        return this.#string(clause, schema, failWith);
       case 'array':
         return this.#array(clause, goal, path, depth);
       case 'object':
@@ -267,12 +267,12 @@ export class Inclusion {
   }
 
   /** Whether the clause allows only finitely many values, all of which satisfy one of the `const` schemas in `parts`. */
-  #finite(clause: Clause, parts: readonly Part[]): boolean {
-    const pieces = clause.kind === 'number' && clause.integer ? this.#pieces(clause, []) : [];
+  #isWithinEnum(clause: Clause, parts: readonly Part[]): boolean {
+    const pieces = clause.kind === 'number' && clause.integer ? this.#splitRange(clause, []) : [];
     if (clause.kind === 'array' && clause.max === 0) pieces.push({ const: [] });
     if (clause.kind === 'string') {
       const words = parts.map(({ schema }) => (schema as SchemaObject).const).filter((each) => typeof each === 'string');
-      const pattern = patternOfWords(words);
+      const pattern = exactStringsPattern(words);
       return words.length > 0 && this.#string(clause, { pattern }, (rule) => ({ path: '', rule })) === null;
     }
     return (
@@ -281,48 +281,48 @@ export class Inclusion {
     );
   }
 
-  #number(clause: NumberClause, schema: SchemaObject, because: (rule: string) => NotShown): NotShown | null {
+  #number(clause: NumberClause, schema: SchemaObject, failWith: (rule: string) => NotShown): NotShown | null {
     const { minimum, exclusiveMinimum, maximum, exclusiveMaximum, multipleOf } = schema;
-    if (typeof minimum === 'number' && clause.min < minimum) return because(`minimum ${minimum}`);
-    if (typeof maximum === 'number' && clause.max > maximum) return because(`maximum ${maximum}`);
+    if (typeof minimum === 'number' && clause.min < minimum) return failWith(`minimum ${minimum}`);
+    if (typeof maximum === 'number' && clause.max > maximum) return failWith(`maximum ${maximum}`);
     if (
       typeof exclusiveMinimum === 'number' &&
       (clause.min < exclusiveMinimum || (clause.min === exclusiveMinimum && !clause.minOpen))
     )
-      return because(`exclusiveMinimum ${exclusiveMinimum}`);
+      return failWith(`exclusiveMinimum ${exclusiveMinimum}`);
     if (
       typeof exclusiveMaximum === 'number' &&
       (clause.max > exclusiveMaximum || (clause.max === exclusiveMaximum && !clause.maxOpen))
     )
-      return because(`exclusiveMaximum ${exclusiveMaximum}`);
+      return failWith(`exclusiveMaximum ${exclusiveMaximum}`);
     if (typeof multipleOf !== 'number') return null;
     // The validator rounds when it tests fractional multiples, so only an identical fraction is certain.
     const divides = clause.multiples.some(
       (each) =>
         each === multipleOf || (Number.isSafeInteger(each) && Number.isSafeInteger(multipleOf) && each % multipleOf === 0),
     );
-    return divides || (multipleOf === 1 && clause.integer) ? null : because(`multipleOf ${multipleOf}`);
+    return divides || (multipleOf === 1 && clause.integer) ? null : failWith(`multipleOf ${multipleOf}`);
   }
 
   #string(
     clause: Extract<Clause, { kind: 'string' }>,
     schema: SchemaObject,
-    because: (rule: string) => NotShown,
+    failWith: (rule: string) => NotShown,
   ): NotShown | null {
     const { minLength, maxLength, pattern, format } = schema;
-    const own = clause.patterns.map(languageOf);
+    const own = clause.patterns.map(compilePattern);
     const languages = own.filter((each) => each !== null);
     const within = lengthLanguage(clause.min, clause.max);
     const inner = [...languages, ...(within === null || (clause.min === 0 && clause.max === Infinity) ? [] : [within])];
     const implied = (outer: Language | null): boolean => outer !== null && stringsIncluded(inner, outer).answer === 'yes';
     if (typeof minLength === 'number' && clause.min < minLength && !implied(lengthLanguage(Math.ceil(minLength), Infinity)))
-      return because(`minLength ${minLength}`);
+      return failWith(`minLength ${minLength}`);
     if (typeof maxLength === 'number' && clause.max > maxLength && !implied(lengthLanguage(0, Math.floor(maxLength))))
-      return because(`maxLength ${maxLength}`);
-    if (typeof pattern === 'string' && !clause.patterns.includes(pattern) && !implied(languageOf(pattern)))
-      return because(`pattern ${pattern}`);
+      return failWith(`maxLength ${maxLength}`);
+    if (typeof pattern === 'string' && !clause.patterns.includes(pattern) && !implied(compilePattern(pattern)))
+      return failWith(`pattern ${pattern}`);
     if (typeof format === 'string' && !clause.origin.some(({ schema: each }) => isSchemaObject(each) && each.format === format))
-      return because(`format ${format}`);
+      return failWith(`format ${format}`);
     return null;
   }
 
@@ -333,7 +333,7 @@ export class Inclusion {
     if (typeof maxItems === 'number' && clause.max > maxItems) return { path, rule: `maxItems ${maxItems}` };
     if (uniqueItems === true && !clause.unique && clause.max > 1) return { path, rule: 'uniqueItems' };
     if (schema.contains !== undefined && !clause.origin.some((part) => containsAsMany(part.schema, schema)))
-      return this.#whole(clause, goal, path, 'contains');
+      return this.#matchesVerbatim(clause, goal, path, 'contains');
     const prefix = prefixItems as readonly JsonSchema[];
     const length = Math.max(prefix.length, prefixLength(clause));
     for (let i = 0; i <= length && i < clause.max; i++) {
@@ -341,8 +341,8 @@ export class Inclusion {
       const inner = itemAt(clause, i);
       // If no item is possible at this index, the array ends before it and later indexes do not matter.
       if (this.#isEmptyPart(inner, 0)) return null;
-      const not = this.show(inner, [outer], `${path}/${i < length ? i : '*'}`, depth + 1);
-      if (not !== null) return not;
+      const failure = this.prove(inner, [outer], `${path}/${i < length ? i : '*'}`, depth + 1);
+      if (failure !== null) return failure;
     }
     return null;
   }
@@ -353,22 +353,22 @@ export class Inclusion {
     for (const name of required as string[]) if (!clause.required.has(name)) return { path, rule: `required ${name}` };
     if (typeof minProperties === 'number' && clause.min < minProperties) return { path, rule: `minProperties ${minProperties}` };
     if (typeof maxProperties === 'number' && clause.max > maxProperties) return { path, rule: `maxProperties ${maxProperties}` };
-    if (schema.propertyNames !== undefined) return this.#whole(clause, goal, path, 'propertyNames');
+    if (schema.propertyNames !== undefined) return this.#matchesVerbatim(clause, goal, path, 'propertyNames');
     const outer: ObjectClause = { kind: 'object', min: 0, max: Infinity, required: new Set(), layers: [goal] };
-    const names = new Set([...namesOf(clause), ...namesOf(outer)]);
+    const names = new Set([...declaredNames(clause), ...declaredNames(outer)]);
     const below = (inner: readonly Part[], to: readonly Part[], name: string): NotShown | null =>
-      to.length === 0 || this.#isEmptyPart(inner, 0) ? null : this.show(inner, to, `${path}/${name}`, depth + 1);
+      to.length === 0 || this.#isEmptyPart(inner, 0) ? null : this.prove(inner, to, `${path}/${name}`, depth + 1);
     for (const name of names) {
-      const not = below(propertyOf(clause, name, new Set()), propertyOf(outer, name, new Set()), name);
-      if (not !== null) return not;
+      const failure = below(propertyConstraints(clause, name, new Set()), propertyConstraints(outer, name, new Set()), name);
+      if (failure !== null) return failure;
     }
-    const patterns = [...new Set([...patternsOf(clause), ...patternsOf(outer)])];
+    const patterns = [...new Set([...propertyPatterns(clause), ...propertyPatterns(outer)])];
     if (patterns.length > PATTERNS_MAX) throw new Undecided(`${path || '/'}: more than ${PATTERNS_MAX} property name patterns`);
     for (let bits = 0; bits < 1 << patterns.length; bits++) {
       const matched = new Set(patterns.filter((_, i) => (bits & (1 << i)) !== 0));
-      if (!this.#anyName(matched, patterns)) continue;
-      const not = below(propertyOf(clause, null, matched), propertyOf(outer, null, matched), [...matched][0] ?? '*');
-      if (not !== null) return not;
+      if (!this.#isPossibleName(matched, patterns)) continue;
+      const failure = below(propertyConstraints(clause, null, matched), propertyConstraints(outer, null, matched), [...matched][0] ?? '*');
+      if (failure !== null) return failure;
     }
     return null;
   }
@@ -377,20 +377,20 @@ export class Inclusion {
    * Whether a property name could match exactly the patterns in `matched`. It may wrongly return true, which only checks more
    * names.
    */
-  #anyName(matched: ReadonlySet<string>, patterns: readonly string[]): boolean {
-    const inner = [...matched].map(languageOf);
+  #isPossibleName(matched: ReadonlySet<string>, patterns: readonly string[]): boolean {
+    const inner = [...matched].map(compilePattern);
     if (inner.length === 0 || inner.includes(null)) return true;
     const only = patterns.filter((each) => !matched.has(each));
     // The combination is impossible if every such name also matches a pattern outside `matched`.
     for (const each of only) {
-      const language = languageOf(each);
+      const language = compilePattern(each);
       if (language !== null && stringsIncluded(inner as Language[], language).answer === 'yes') return false;
     }
     return stringsIncluded(inner as Language[], null).answer !== 'yes';
   }
 
   /** For a keyword without a proof rule: succeeds only if one of the clause's parts is identical to the goal. */
-  #whole(clause: Clause, goal: Part, path: string, keyword: string): NotShown | null {
+  #matchesVerbatim(clause: Clause, goal: Part, path: string, keyword: string): NotShown | null {
     return clause.origin.some((each) => this.#same(each, goal)) ? null : { path, rule: keyword };
   }
 
@@ -401,13 +401,13 @@ export class Inclusion {
     this.#effort.spend();
     if (clause.kind === 'value') return false;
     if (clause.kind === 'object') {
-      for (const name of clause.required) if (this.#isEmptyPart(propertyOf(clause, name, new Set()), depth + 1)) return true;
+      for (const name of clause.required) if (this.#isEmptyPart(propertyConstraints(clause, name, new Set()), depth + 1)) return true;
     }
     if (clause.kind === 'array') {
       for (let i = 0; i < Math.min(clause.min, 8); i++) if (this.#isEmptyPart(itemAt(clause, i), depth + 1)) return true;
     }
     if (clause.kind === 'string' && clause.patterns.length > 0) {
-      const languages = clause.patterns.map(languageOf).filter((each) => each !== null);
+      const languages = clause.patterns.map(compilePattern).filter((each) => each !== null);
       const within = lengthLanguage(clause.min, clause.max);
       const all = [...languages, ...(within === null || (clause.min === 0 && clause.max === Infinity) ? [] : [within])];
       if (all.length > 1 && stringsIncluded(all, null).answer === 'yes') return true;
@@ -418,19 +418,19 @@ export class Inclusion {
       if (!isSchemaObject(schema) || schema.not === undefined) return false;
       if (schema.not === true) return true;
       const rest = clause.origin.filter((each) => each.schema !== schema);
-      return this.#eachQuietly(clause, rest, { schema: schema.not as JsonSchema, of });
+      return this.#isCoveredBy(clause, rest, { schema: schema.not as JsonSchema, of });
     });
   }
 
-  #eachQuietly(clause: Clause, rest: readonly Part[], excluded: Part): boolean {
-    const plain = clausesOf(rest, this.#effort).filter((each) => each.kind === clause.kind);
+  #isCoveredBy(clause: Clause, rest: readonly Part[], excluded: Part): boolean {
+    const plain = toClauses(rest, this.#effort).filter((each) => each.kind === clause.kind);
     return plain.every((each) => this.#fits(each, excluded, '', 0, SPLITS_MAX) === null);
   }
 
   #isEmptyPart(parts: readonly Part[], depth: number): boolean {
     if (parts.some(({ schema }) => schema === false)) return true;
     if (parts.length === 0 || depth > EMPTY_DEPTH_MAX) return false;
-    return clausesOf(parts, this.#effort).every((clause) => this.#isEmpty(clause, depth));
+    return toClauses(parts, this.#effort).every((clause) => this.#isEmpty(clause, depth));
   }
 
   // ---- schema identity ----
@@ -438,8 +438,8 @@ export class Inclusion {
   #same(a: Part, b: Part): boolean {
     if (a.schema === b.schema && a.of === b.of) return true;
     if (typeof a.schema === 'boolean' || typeof b.schema === 'boolean') return a.schema === b.schema;
-    const text = textOf(a);
-    return text !== null && text === textOf(b);
+    const text = canonicalSchemaText(a);
+    return text !== null && text === canonicalSchemaText(b);
   }
 
   #key(parts: readonly Part[]): string {
@@ -460,7 +460,7 @@ const texts = new WeakMap<object, string>();
 const TEXT_MAX = 20_000;
 
 /** A canonical text of the schema with its references inlined, or null if it is recursive or too large. */
-function textOf({ schema, of }: Part): string | null {
+function canonicalSchemaText({ schema, of }: Part): string | null {
   if (typeof schema === 'boolean') return String(schema);
   const known = texts.get(schema);
   if (known !== undefined) return known === '' ? null : known;
@@ -497,7 +497,7 @@ function textOf({ schema, of }: Part): string | null {
   return text === '' ? null : text;
 }
 
-function typeOf(value: unknown): string {
+function jsonType(value: unknown): string {
   return value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value;
 }
 

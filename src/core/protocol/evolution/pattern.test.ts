@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { languageOf, lengthLanguage, patternOfWords, stringsIncluded } from './pattern.ts';
+import { compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
 
-const included = (inner: string, outer: string): unknown => stringsIncluded([languageOf(inner)!], languageOf(outer));
+const included = (inner: string, outer: string): unknown => stringsIncluded([compilePattern(inner)!], compilePattern(outer));
 
 describe('patterns as languages', () => {
   it.each([
@@ -25,21 +25,21 @@ describe('patterns as languages', () => {
 
   it.each(['(a)\\1', '^(?=a)', '\\bword', '(?<n>a)', '\\p{L}', '^(^a)$', 'a{3000}', '(a{1000}){1000}', '[b-a]', 'a**', '\\q'])(
     'knows that it does not know %s',
-    (pattern) => expect(languageOf(pattern)).toBeNull(),
+    (pattern) => expect(compilePattern(pattern)).toBeNull(),
   );
 
   it('counts lengths in characters, together with patterns', () => {
-    expect(stringsIncluded([languageOf('^[ab]+$')!, lengthLanguage(0, 3)!], languageOf('^[ab]{1,3}$'))).toEqual({
+    expect(stringsIncluded([compilePattern('^[ab]+$')!, lengthLanguage(0, 3)!], compilePattern('^[ab]{1,3}$'))).toEqual({
       answer: 'yes',
     });
-    expect(stringsIncluded([languageOf('^[ab]+$')!, lengthLanguage(0, 0)!], null)).toEqual({ answer: 'yes' });
+    expect(stringsIncluded([compilePattern('^[ab]+$')!, lengthLanguage(0, 0)!], null)).toEqual({ answer: 'yes' });
   });
 
   it('writes words as a pattern that means exactly them', () => {
     const words = ['a.b', '[x]', 'a|b', '', '\\', '^$', '(1+1)*{2}?/'];
-    const pattern = new RegExp(patternOfWords(words), 'u');
+    const pattern = new RegExp(exactStringsPattern(words), 'u');
     expect(words.every((word) => pattern.test(word))).toBe(true);
-    expect(languageOf(patternOfWords(words))).not.toBeNull();
+    expect(compilePattern(exactStringsPattern(words))).not.toBeNull();
     expect(pattern.test('axb')).toBe(false);
   });
 
@@ -52,7 +52,7 @@ describe('patterns as languages', () => {
     const text = fc.array(fc.constantFrom('a', 'b', '1', '\n', 'é', '😀'), { maxLength: 6 }).map((letters) => letters.join(''));
     fc.assert(
       fc.property(pattern, pattern, fc.array(text, { minLength: 10, maxLength: 10 }), (inner, outer, texts) => {
-        const said = stringsIncluded([languageOf(inner)!], languageOf(outer));
+        const said = stringsIncluded([compilePattern(inner)!], compilePattern(outer));
         const [one, other] = [new RegExp(inner, 'u'), new RegExp(outer, 'u')];
         if (said.answer === 'no') expect([one.test(said.example), other.test(said.example)]).toEqual([true, false]);
         if (said.answer === 'yes') for (const each of texts) expect(!one.test(each) || other.test(each)).toBe(true);

@@ -50,21 +50,21 @@ export interface Language {
   readonly end: number;
 }
 
-const known = new Map<string, Language | null>();
-const KNOWN_MAX = 1000; // the cache is cleared when it reaches this size
+const cache = new Map<string, Language | null>();
+const CACHE_SIZE_MAX = 1000; // the cache is cleared when it reaches this size
 
 /** The NFA of the strings for which `RegExp(source, 'u').test` is true, or null if the pattern is unsupported or too large. */
-export function languageOf(source: string): Language | null {
-  const before = known.get(source);
+export function compilePattern(source: string): Language | null {
+  const before = cache.get(source);
   if (before !== undefined) return before;
-  if (known.size >= KNOWN_MAX) known.clear();
-  const language = build(() => new Reader(source).pattern());
-  known.set(source, language);
+  if (cache.size >= CACHE_SIZE_MAX) cache.clear();
+  const language = build(() => new PatternParser(source).pattern());
+  cache.set(source, language);
   return language;
 }
 
 /** A pattern that matches exactly these strings. */
-export function patternOfWords(words: readonly string[]): string {
+export function exactStringsPattern(words: readonly string[]): string {
   return `^(?:${words.map((word) => word.replaceAll(/[\\^$.*+?()[\]{}|/]/g, '\\$&')).join('|')})$`;
 }
 
@@ -88,7 +88,7 @@ export function stringsIncluded(inner: readonly Language[], outer: Language | nu
   const letters = representatives(all);
   const start = all.map((language) => closure(language, [language.start]));
   const queue: { readonly sets: readonly (readonly number[])[]; readonly text: string }[] = [{ sets: start, text: '' }];
-  const seen = new Set([keyOf(start)]);
+  const seen = new Set([stateSetsKey(start)]);
   for (let at = 0; at < queue.length; at++) {
     if (at > STEPS_MAX) return { answer: 'not known' };
     const { sets, text } = queue[at]!;
@@ -98,7 +98,7 @@ export function stringsIncluded(inner: readonly Language[], outer: Language | nu
     for (const letter of letters) {
       const next = all.map((language, i) => step(language, sets[i]!, letter));
       if (inner.some((_, i) => next[i]!.length === 0)) continue;
-      const key = keyOf(next);
+      const key = stateSetsKey(next);
       if (seen.has(key)) continue;
       seen.add(key);
       queue.push({ sets: next, text: text + String.fromCodePoint(letter) });
@@ -107,7 +107,7 @@ export function stringsIncluded(inner: readonly Language[], outer: Language | nu
   return { answer: 'yes' };
 }
 
-const keyOf = (sets: readonly (readonly number[])[]): string => sets.map((set) => set.join(',')).join(';');
+const stateSetsKey = (sets: readonly (readonly number[])[]): string => sets.map((set) => set.join(',')).join(';');
 
 function closure(language: Language, states: readonly number[]): number[] {
   const found = new Set(states);
@@ -127,16 +127,16 @@ function step(language: Language, states: readonly number[], letter: number): nu
 
 /** Picks one code point, printable if possible, from each range of code points that no transition distinguishes. */
 function representatives(languages: readonly Language[]): number[] {
-  const cuts = new Set([0]);
+  const boundaries = new Set([0]);
   for (const language of languages) {
     for (const { ranges } of language.edges.flat()) {
       for (const [from, until] of ranges) {
-        cuts.add(from);
-        if (until < CODE_MAX) cuts.add(until + 1);
+        boundaries.add(from);
+        if (until < CODE_MAX) boundaries.add(until + 1);
       }
     }
   }
-  const sorted = [...cuts].toSorted((a, b) => a - b);
+  const sorted = [...boundaries].toSorted((a, b) => a - b);
   const letters = sorted.map((from, i) => {
     const until = (sorted[i + 1] ?? CODE_MAX + 1) - 1;
     const readable = [97, 65, 48, 45, 32, 33].find((letter) => letter >= from && letter <= until);
@@ -161,7 +161,7 @@ function build(read: () => Node): Language | null {
     return edges.length - 1;
   };
   /** Adds the states for `node`, starting at `from`, and returns its end state. */
-  const draw = (node: Node, from: number): number => {
+  const addStates = (node: Node, from: number): number => {
     switch (node.kind) {
       case 'set': {
         const to = state();
@@ -169,29 +169,29 @@ function build(read: () => Node): Language | null {
         return to;
       }
       case 'sequence':
-        return node.parts.reduce((at, part) => draw(part, at), from);
+        return node.parts.reduce((at, part) => addStates(part, at), from);
       case 'choice': {
         const to = state();
         for (const part of node.parts) {
           const begin = state();
           empty[from]!.push(begin);
-          empty[draw(part, begin)]!.push(to);
+          empty[addStates(part, begin)]!.push(to);
         }
         return to;
       }
       case 'repeat': {
         let at = from;
-        for (let i = 0; i < node.min; i++) at = draw(node.part, at);
+        for (let i = 0; i < node.min; i++) at = addStates(node.part, at);
         if (node.max === Infinity) {
           const loop = state();
           empty[at]!.push(loop);
-          empty[draw(node.part, loop)]!.push(loop);
+          empty[addStates(node.part, loop)]!.push(loop);
           return loop;
         }
         const to = state();
         for (let i = node.min; i < node.max; i++) {
           empty[at]!.push(to);
-          at = draw(node.part, at);
+          at = addStates(node.part, at);
         }
         empty[at]!.push(to);
         return to;
@@ -200,7 +200,7 @@ function build(read: () => Node): Language | null {
   };
   try {
     const start = state();
-    const end = draw(read(), start);
+    const end = addStates(read(), start);
     return { edges, empty, start, end };
   } catch (error) {
     if (error instanceof NotRegular) return null;
@@ -212,7 +212,7 @@ const COUNT_MAX = 2000;
 const NESTING_MAX = 64;
 
 /** Parses a pattern. Throws `NotRegular` at the first unsupported construct. */
-class Reader {
+class PatternParser {
   readonly #letters: readonly string[];
   #at = 0;
   #depth = 0;
@@ -223,15 +223,15 @@ class Reader {
 
   pattern(): Node {
     const anything: Node = { kind: 'repeat', part: { kind: 'set', ranges: ANY }, min: 0, max: Infinity };
-    const ways: Node[] = [];
+    const alternatives: Node[] = [];
     do {
       const begins = this.#take('^');
       const part = this.#sequence();
       const ends = this.#take('$');
-      ways.push({ kind: 'sequence', parts: [...(begins ? [] : [anything]), part, ...(ends ? [] : [anything])] });
+      alternatives.push({ kind: 'sequence', parts: [...(begins ? [] : [anything]), part, ...(ends ? [] : [anything])] });
     } while (this.#take('|'));
     if (this.#at < this.#letters.length) throw new NotRegular();
-    return { kind: 'choice', parts: ways };
+    return { kind: 'choice', parts: alternatives };
   }
 
   #choice(): Node {
@@ -248,11 +248,11 @@ class Reader {
     for (;;) {
       const next = this.#letters[this.#at];
       if (next === undefined || next === '|' || next === ')' || next === '$') return { kind: 'sequence', parts };
-      parts.push(this.#counted(this.#atom()));
+      parts.push(this.#quantified(this.#atom()));
     }
   }
 
-  #counted(part: Node): Node {
+  #quantified(part: Node): Node {
     let bounds: readonly [number, number] | null = null;
     if (this.#take('*')) bounds = [0, Infinity];
     else if (this.#take('+')) bounds = [1, Infinity];

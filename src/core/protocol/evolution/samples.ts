@@ -7,21 +7,21 @@ import { isSchemaObject, type JsonSchema, type SchemaObject } from '../json-sche
 import {
   type ArrayClause,
   type Clause,
-  clausesOf,
+  toClauses,
   type Effort,
   itemAt,
   matches,
-  namesOf,
+  declaredNames,
   type NumberClause,
   type ObjectClause,
   type Part,
-  patternsOf,
+  propertyPatterns,
   prefixLength,
-  propertyOf,
+  propertyConstraints,
   satisfies,
   Undecided,
 } from './clauses.ts';
-import { languageOf, lengthLanguage, patternOfWords, stringsIncluded } from './pattern.ts';
+import { compilePattern, lengthLanguage, exactStringsPattern, stringsIncluded } from './pattern.ts';
 
 const DEPTH_MAX = 6;
 /**
@@ -76,24 +76,24 @@ export class Samples {
 
   /** Generates documents that satisfy `inner` and probe the bounds of `outer`, smallest first. */
   documents(inner: readonly Part[], outer: readonly Part[]): unknown[] {
-    const all = this.#of(inner, outer, 0, this.#size.document).map((value) => ({
+    const all = this.#generate(inner, outer, 0, this.#size.document).map((value) => ({
       value,
       size: JSON.stringify(value)?.length ?? 0,
     }));
     return all.toSorted((a, b) => a.size - b.size).map(({ value }) => value);
   }
 
-  #of(parts: readonly Part[], hints: readonly Part[], depth: number, most: number): unknown[] {
+  #generate(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number): unknown[] {
     if (depth > DEPTH_MAX || parts.some(({ schema }) => schema === false)) return [];
     if (depth > 0 && hints.length === 0 && parts.every(({ schema }) => schema === true)) return [...ANYTHING];
     const out = new Map<string, unknown>();
     const add = (value: unknown): void => {
-      if (out.size >= most) return;
+      if (out.size >= limit) return;
       const key = JSON.stringify(value);
       if (key !== undefined && !out.has(key) && satisfies(parts, value)) out.set(key, value);
     };
     try {
-      this.#collect(parts, hints, depth, most, add);
+      this.#collect(parts, hints, depth, limit, add);
     } catch (error) {
       // If the step budget runs out, keep the samples so far. They may include a counterexample.
       if (!(error instanceof Undecided)) throw error;
@@ -101,34 +101,34 @@ export class Samples {
     return [...out.values()];
   }
 
-  #collect(parts: readonly Part[], hints: readonly Part[], depth: number, most: number, add: (value: unknown) => void): void {
+  #collect(parts: readonly Part[], hints: readonly Part[], depth: number, limit: number, add: (value: unknown) => void): void {
     this.#effort.spend();
-    const wanted = hintsOf(hints);
+    const wanted = flattenSchemas(hints);
     for (const schema of wanted) {
       for (const value of Array.isArray(schema.enum) ? schema.enum : []) add(value);
       if (Object.hasOwn(schema, 'const')) add(schema.const);
     }
-    const clauses = clausesOf(parts, this.#effort);
+    const clauses = toClauses(parts, this.#effort);
     // Divide the limit among the clauses, so that one with many samples does not crowd out the others.
-    const share = Math.max(12, Math.ceil(most / Math.max(1, clauses.length)));
+    const share = Math.max(12, Math.ceil(limit / Math.max(1, clauses.length)));
     for (const clause of clauses) {
       for (const value of this.#clause(clause, hints, wanted, depth, share)) add(value);
       this.#effort.spend();
     }
   }
 
-  #clause(clause: Clause, hints: readonly Part[], wanted: readonly SchemaObject[], depth: number, most: number): unknown[] {
+  #clause(clause: Clause, hints: readonly Part[], wanted: readonly SchemaObject[], depth: number, limit: number): unknown[] {
     switch (clause.kind) {
       case 'value':
         return [clause.value];
       case 'number':
-        return numbersAt(clause, wanted);
+        return boundaryNumbers(clause, wanted);
       case 'string':
-        return stringsAt(clause, wanted);
+        return boundaryStrings(clause, wanted);
       case 'array':
-        return this.#arrays(clause, hints, wanted, depth, most);
+        return this.#arrays(clause, hints, wanted, depth, limit);
       case 'object':
-        return this.#objects(clause, hints, depth, most);
+        return this.#objects(clause, hints, depth, limit);
     }
   }
 
@@ -137,7 +137,7 @@ export class Samples {
     hints: readonly Part[],
     wanted: readonly SchemaObject[],
     depth: number,
-    most: number,
+    limit: number,
   ): unknown[] {
     const lengths = new Set([clause.min, clause.min + 1, prefixLength(clause), prefixLength(clause) + 1]);
     if (clause.max !== Infinity) lengths.add(clause.max);
@@ -155,9 +155,9 @@ export class Samples {
       let known = items.get(place);
       if (known === undefined) {
         const below = hints.flatMap((hint) =>
-          below_(hint, (schema) => [(schema.prefixItems as JsonSchema[] | undefined)?.[place], schema.items, schema.contains]),
+          childHints(hint, (schema) => [(schema.prefixItems as JsonSchema[] | undefined)?.[place], schema.items, schema.contains]),
         );
-        known = this.#of(itemAt(clause, place), below, depth + 1, this.#size.place);
+        known = this.#generate(itemAt(clause, place), below, depth + 1, this.#size.place);
         items.set(place, known);
       }
       return known;
@@ -178,7 +178,7 @@ export class Samples {
       const places = Array.from({ length }, (_, i) => i);
       for (const i of places.slice(0, 4)) {
         for (const value of at(i)) {
-          if (out.length > most) return out;
+          if (out.length > limit) return out;
           out.push(places.map((j) => (i === j ? value : at(j)[clause.unique ? (j + 1) % at(j).length : 0])));
         }
       }
@@ -186,13 +186,13 @@ export class Samples {
     return out;
   }
 
-  #objects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, most: number): unknown[] {
-    const named = namesOf(clause);
+  #objects(clause: Clause & ObjectClause, hints: readonly Part[], depth: number, limit: number): unknown[] {
+    const named = declaredNames(clause);
     const outerNames = new Set<string>();
-    const patterns = new Set(patternsOf(clause));
+    const patterns = new Set(propertyPatterns(clause));
     let [propertiesMax, newNames] = [0, NEW_NAMES];
     for (const hint of hints) {
-      below_(hint, (schema) => {
+      childHints(hint, (schema) => {
         for (const name of Object.keys((schema.properties as object | undefined) ?? {})) outerNames.add(name);
         for (const name of [
           ...((schema.required as string[] | undefined) ?? []),
@@ -210,16 +210,16 @@ export class Samples {
       });
     }
     for (const pattern of patterns) {
-      const language = languageOf(pattern);
+      const language = compilePattern(pattern);
       const found = language === null ? null : stringsIncluded([language], null);
       if (found?.answer === 'no') newNames = [...newNames, found.example];
     }
     const values = new Map<string, unknown[]>();
-    const valuesOf = (name: string): unknown[] => {
+    const valuesFor = (name: string): unknown[] => {
       let known = values.get(name);
       if (known === undefined) {
         const below = hints.flatMap((hint) =>
-          below_(hint, (schema) => {
+          childHints(hint, (schema) => {
             const own = Object.hasOwn(schema.properties ?? {}, name)
               ? [(schema.properties as Record<string, JsonSchema>)[name]]
               : [];
@@ -230,28 +230,28 @@ export class Samples {
             return own.length > 0 ? own : [schema.additionalProperties];
           }),
         );
-        known = this.#of(propertyOf(clause, name, new Set()), below, depth + 1, this.#size.place);
+        known = this.#generate(propertyConstraints(clause, name, new Set()), below, depth + 1, this.#size.place);
         values.set(name, known);
       }
       return known;
     };
     const all = [...named, ...[...outerNames, ...newNames].filter((name) => !named.has(name))];
-    const least = make([...clause.required], (name) => valuesOf(name)[0]);
-    if (least === null) return [];
+    const minimal = buildObject([...clause.required], (name) => valuesFor(name)[0]);
+    if (minimal === null) return [];
     let count = clause.required.size;
     for (const name of all) {
-      if (count >= clause.min || Object.hasOwn(least, name) || valuesOf(name).length === 0) continue;
-      set(least, name, valuesOf(name)[0]);
+      if (count >= clause.min || Object.hasOwn(minimal, name) || valuesFor(name).length === 0) continue;
+      set(minimal, name, valuesFor(name)[0]);
       count += 1;
     }
-    const present = [...named].filter((name) => valuesOf(name).length > 0);
-    const full = make(present, (name) => valuesOf(name)[0]) ?? least;
-    const out: unknown[] = [least, full];
-    for (const base of [least, full]) {
+    const present = [...named].filter((name) => valuesFor(name).length > 0);
+    const full = buildObject(present, (name) => valuesFor(name)[0]) ?? minimal;
+    const out: unknown[] = [minimal, full];
+    for (const base of [minimal, full]) {
       for (const name of Object.keys(base)) {
         if (!clause.required.has(name))
           out.push(
-            make(
+            buildObject(
               Object.keys(base).filter((each) => each !== name),
               (each) => base[each],
             ),
@@ -259,20 +259,20 @@ export class Samples {
       }
     }
     // Try the first value of every property before the second value of any.
-    for (let k = 0; k < this.#size.place && out.length <= most; k++) {
+    for (let k = 0; k < this.#size.place && out.length <= limit; k++) {
       for (const name of all) {
-        const value = valuesOf(name)[k];
+        const value = valuesFor(name)[k];
         if (value === undefined) continue;
-        out.push(withField(least, name, value));
-        if (full !== least) out.push(withField(full, name, value));
+        out.push(withField(minimal, name, value));
+        if (full !== minimal) out.push(withField(full, name, value));
       }
     }
     // Add an object with enough properties to exceed `maxProperties`.
     if (propertiesMax > 0 && propertiesMax <= ITEMS_MAX) {
       const many = { ...full };
       for (let i = 0; Object.keys(many).length < propertiesMax && i < propertiesMax; i++) {
-        const name = all.find((each) => !Object.hasOwn(many, each) && valuesOf(each).length > 0) ?? `extra${i}`;
-        if (valuesOf(name).length > 0) set(many, name, valuesOf(name)[0]);
+        const name = all.find((each) => !Object.hasOwn(many, each) && valuesFor(each).length > 0) ?? `extra${i}`;
+        if (valuesFor(name).length > 0) set(many, name, valuesFor(name)[0]);
       }
       out.push(many);
     }
@@ -281,7 +281,7 @@ export class Samples {
 }
 
 /** Collects the schemas that constrain the same value: each part, and those reachable through its combinators and references. */
-function hintsOf(parts: readonly Part[]): SchemaObject[] {
+function flattenSchemas(parts: readonly Part[]): SchemaObject[] {
   const out: SchemaObject[] = [];
   const seen = new Set<unknown>();
   const visit = (schema: unknown, of: Part['of']): void => {
@@ -298,15 +298,15 @@ function hintsOf(parts: readonly Part[]): SchemaObject[] {
   return out;
 }
 
-function below_(hint: Part, pick: (schema: SchemaObject) => readonly unknown[]): Part[] {
-  return hintsOf([hint]).flatMap((schema) =>
+function childHints(hint: Part, pick: (schema: SchemaObject) => readonly unknown[]): Part[] {
+  return flattenSchemas([hint]).flatMap((schema) =>
     pick(schema)
       .filter((each) => isSchemaObject(each))
       .map((each) => ({ schema: each, of: hint.of })),
   );
 }
 
-function numbersAt(clause: NumberClause, wanted: readonly SchemaObject[]): number[] {
+function boundaryNumbers(clause: NumberClause, wanted: readonly SchemaObject[]): number[] {
   const out = new Set<number>();
   const around = (at: unknown): void => {
     if (typeof at !== 'number' || !Number.isFinite(at)) return;
@@ -330,14 +330,14 @@ function numbersAt(clause: NumberClause, wanted: readonly SchemaObject[]): numbe
   return [...out].map((value) => (value === 0 ? 0 : value)); // normalizes -0
 }
 
-function stringsAt(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly SchemaObject[]): string[] {
+function boundaryStrings(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly SchemaObject[]): string[] {
   const lengths = new Set<number>();
   const out: string[] = [];
   const formats = clause.origin.flatMap(({ schema }) =>
     isSchemaObject(schema) && typeof schema.format === 'string' ? [schema.format] : [],
   );
   for (const format of formats) if (FORMATS[format] !== undefined) out.push(FORMATS[format]);
-  const own = clause.patterns.map(languageOf).filter((each) => each !== null);
+  const own = clause.patterns.map(compilePattern).filter((each) => each !== null);
   const within = lengthLanguage(clause.min, clause.max);
   const inner = within === null ? own : [...own, within];
   const shortest = own.length === 0 ? null : stringsIncluded(inner, null);
@@ -346,8 +346,8 @@ function stringsAt(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly
     if (typeof schema.minLength === 'number') lengths.add(schema.minLength - 1);
     if (typeof schema.maxLength === 'number') lengths.add(schema.maxLength + 1);
     const words = [schema.enum, schema.const].flat().filter((each) => typeof each === 'string');
-    const pattern = typeof schema.pattern === 'string' ? schema.pattern : words.length > 0 ? patternOfWords(words) : null;
-    const language = pattern === null ? null : languageOf(pattern);
+    const pattern = typeof schema.pattern === 'string' ? schema.pattern : words.length > 0 ? exactStringsPattern(words) : null;
+    const language = pattern === null ? null : compilePattern(pattern);
     for (const each of [
       language === null ? null : stringsIncluded(inner, language),
       language === null ? null : stringsIncluded([...inner, language], null),
@@ -368,7 +368,7 @@ function stringsAt(clause: Extract<Clause, { kind: 'string' }>, wanted: readonly
   return out;
 }
 
-function make(names: readonly string[], value: (name: string) => unknown): Record<string, unknown> | null {
+function buildObject(names: readonly string[], value: (name: string) => unknown): Record<string, unknown> | null {
   const out: Record<string, unknown> = {};
   for (const name of names) {
     const each = value(name);

@@ -65,12 +65,12 @@ export function aStar<S, A>(problem: SearchProblem<S, A>): PlanResult<A> {
     key: is.function,
     maxStates: aStateLimit,
   });
-  const { start, isGoal, next, heuristic = (): number => 0, key: keyOf = jsonKey, maxStates = STATES_DEFAULT } = problem;
+  const { start, isGoal, next, heuristic = (): number => 0, key: stateKey = jsonKey, maxStates = STATES_DEFAULT } = problem;
   const open = new Heap<Node<S, A>>(isBefore);
   const best = new Map<string | number, Node<S, A>>();
   let [order, expanded] = [0, 0];
   const reach = (state: S, cost: number, from: Node<S, A>['from']): void => {
-    const key = keyOf(state);
+    const key = stateKey(state);
     checkArgument('aStar', 'key(state)', key, aKey);
     const known = best.get(key);
     if (known !== undefined && known.cost <= cost) return;

@@ -17,7 +17,7 @@ export const someArms: OptionRule = is.required(distinctNames(ARMS_MAX));
 /**
  * A validation rule for a bandit's state. Entries of unknown arms are ignored and kept, so arms can change between deployments.
  */
-export function aStateOf(arms: readonly string[], entry: OptionRule): OptionRule {
+export function banditStateRule(arms: readonly string[], entry: OptionRule): OptionRule {
   return (state, name) => {
     let problem = is.object(state, name);
     for (const arm of arms) problem ??= is.optional(entry)(getField(state, arm), `${name}.${arm}`);
@@ -25,12 +25,12 @@ export function aStateOf(arms: readonly string[], entry: OptionRule): OptionRule
   };
 }
 
-export function entryOf<T>(state: Readonly<Record<string, T>>, arm: string, initial: T): T {
+export function armEntry<T>(state: Readonly<Record<string, T>>, arm: string, initial: T): T {
   return (getField(state, arm) as T | undefined) ?? initial;
 }
 
 /** Chooses the arm with the highest score. To break a tie, `pick` receives the number of tied arms and returns an index. */
-export function choiceOf<A extends string>(
+export function chooseBestArm<A extends string>(
   arms: readonly A[],
   scores: readonly number[],
   pick: (ties: number) => number,

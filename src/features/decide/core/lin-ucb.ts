@@ -3,7 +3,7 @@
  * matrix A. Updating the factor by rotations keeps A positive definite, which updating its inverse does not with large features.
  */
 import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
-import { aStateOf, type Choice, choiceOf, entryOf, someArms } from './arms.ts';
+import { banditStateRule, type Choice, chooseBestArm, armEntry, someArms } from './arms.ts';
 import { aFinite, aPositive, aValue, aVector, MAGNITUDE_MAX } from './numbers.ts';
 
 const FEATURES_MAX = 256;
@@ -57,23 +57,23 @@ export function linUcb<const A extends string>(options: LinUcbOptions<A>): LinUc
   const arms = [...options.arms];
   const b = Array.from({ length: features }, () => 0);
   const prior: Model = { factor: b.map((_, i) => [...b.slice(0, i), Math.sqrt(ridge)]), b };
-  const [aState, aContext, anArm] = [aStateOf(arms, aModel(features)), aVector(features), is.oneOf(...arms)];
+  const [aState, aContext, anArm] = [banditStateRule(arms, aModel(features)), aVector(features), is.oneOf(...arms)];
   return Object.freeze<LinUcb<A>>({
     initial: Object.freeze({}),
     choose(state, context) {
       checkArgument('linUcb.choose', 'state', state, aState);
       checkArgument('linUcb.choose', 'context', context, aContext);
-      const scores = arms.map((arm) => upperBound(entryOf(state, arm, prior), context, alpha));
+      const scores = arms.map((arm) => upperBound(armEntry(state, arm, prior), context, alpha));
       if (!scores.every((score) => Number.isFinite(score)))
         throw new InvalidOptionError('linUcb.choose: a score overflowed; scale the features and rewards to about 1');
-      return choiceOf(arms, scores, () => 0);
+      return chooseBestArm(arms, scores, () => 0);
     },
     learn(state, arm, context, reward) {
       checkArgument('linUcb.learn', 'state', state, aState);
       checkArgument('linUcb.learn', 'arm', arm, anArm);
       checkArgument('linUcb.learn', 'context', context, aContext);
       checkArgument('linUcb.learn', 'reward', reward, aValue);
-      const model = entryOf(state, arm, prior);
+      const model = armEntry(state, arm, prior);
       return {
         ...state,
         [arm]: { factor: rankOneUpdate(model.factor, context), b: model.b.map((sum, i) => sum + reward * context[i]!) },

@@ -1,6 +1,6 @@
 /** Thompson sampling: Beta posteriors for rewards from 0 to 1, and Student's t posteriors for normal rewards of unknown variance. */
 import { checkArgument, checkOptions, is, type Random, seededRandom } from '../../../core/kernel/index.ts';
-import { aStateOf, type Choice, choiceOf, entryOf, someArms } from './arms.ts';
+import { banditStateRule, type Choice, chooseBestArm, armEntry, someArms } from './arms.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
 import { aValue } from './numbers.ts';
 import { sampleBeta, sampleStudent } from './sampling.ts';
@@ -42,7 +42,7 @@ export function thompson<const A extends string>(options: ThompsonOptions<A>): T
   const arms = [...options.arms];
   const isGaussian = options.rewards === 'gaussian';
   const aReward = isGaussian ? aValue : aShare;
-  const aState = aStateOf(
+  const aState = banditStateRule(
     arms,
     (entry, name) => someMoments(entry, name) ?? (isGaussian ? aMean : aShare)((entry as Moments).mean, `${name}.mean`),
   );
@@ -55,14 +55,14 @@ export function thompson<const A extends string>(options: ThompsonOptions<A>): T
       const seed = random();
       checkArgument('thompson.choose', 'random()', seed, is.number(0, 1));
       const source = seededRandom(String(seed));
-      const learned = arms.map((arm) => entryOf(state, arm, NO_MOMENTS));
-      return choiceOf(arms, (isGaussian ? gaussianScores : bernoulliScores)(learned, source), (ties) => source.below(ties));
+      const learned = arms.map((arm) => armEntry(state, arm, NO_MOMENTS));
+      return chooseBestArm(arms, (isGaussian ? gaussianScores : bernoulliScores)(learned, source), (ties) => source.below(ties));
     },
     learn(state, arm, reward) {
       checkArgument('thompson.learn', 'state', state, aState);
       checkArgument('thompson.learn', 'arm', arm, anArm);
       checkArgument('thompson.learn', 'reward', reward, aReward);
-      return { ...state, [arm]: withObservation(entryOf(state, arm, NO_MOMENTS), reward) };
+      return { ...state, [arm]: withObservation(armEntry(state, arm, NO_MOMENTS), reward) };
     },
   });
 }

@@ -32,7 +32,7 @@ export interface UtilityWeights {
 export function utility(offer: Offer, weights: UtilityWeights): number {
   checkArgument('utility', 'offer', offer, anOffer);
   checkArgument('utility', 'weights', weights, someWeights);
-  return utilityOf(offer, weights);
+  return weightedUtility(offer, weights);
 }
 
 /**
@@ -52,7 +52,7 @@ export function rankOffers<T extends Offer>(
   checkOptions('rankOffers', options, { reservation: aFinite });
   const { reservation = -Infinity } = options;
   return offers
-    .map((offer) => ({ offer, utility: utilityOf(offer, weights) }))
+    .map((offer) => ({ offer, utility: weightedUtility(offer, weights) }))
     .filter((one) => one.utility >= reservation)
     .toSorted((a, b) => b.utility - a.utility);
 }
@@ -71,6 +71,6 @@ const anOffer: OptionRule = (value, name) => {
   );
 };
 
-function utilityOf({ reward, risk, cost }: Offer, { alpha, beta, gamma }: UtilityWeights): number {
+function weightedUtility({ reward, risk, cost }: Offer, { alpha, beta, gamma }: UtilityWeights): number {
   return alpha * reward - beta * risk - gamma * cost;
 }

@@ -29,19 +29,19 @@ export interface QueueingConnection {
   close(): Promise<void>;
 }
 
-type Place = Omit<ConnectClusterOptions, 'store'> & {
+type FleetAddress = Omit<ConnectClusterOptions, 'store'> & {
   readonly store?: string | undefined;
   readonly fleet: string;
   readonly home: string;
 };
 
 /** Creates a connection whose sends fall back to the backlog. It does no I/O before the first request. */
-export async function connectQueueing(place: Place, reconnectMs: number): Promise<QueueingConnection> {
-  const { store, fleet, home } = place;
-  const nodes = store === undefined ? null : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...place, store });
+export async function connectQueueing(address: FleetAddress, reconnectMs: number): Promise<QueueingConnection> {
+  const { store, fleet, home } = address;
+  const nodes = store === undefined ? null : new (await import('../cluster/fleet-connection.ts')).AnyNode({ ...address, store });
   const exchange = nodes === null ? exchangeInHome(home, fleet) : nodes.exchange.bind(nodes);
   const summary = { name: fleet, pid: 0, accepts: [], outputs: [] };
-  const impatient = new FleetConnection(summary, exchange, 0);
+  const noRetryConnection = new FleetConnection(summary, exchange, 0);
   const add = async (message: QueuedMessage): Promise<boolean> => {
     if (nodes !== null) return nodes.queue(message);
     const record = readRecord(home, fleet);
@@ -57,8 +57,8 @@ export async function connectQueueing(place: Place, reconnectMs: number): Promis
   let adding: Promise<unknown> = Promise.resolve();
   return {
     connection,
-    async send(given, { field, mayQueue }) {
-      const [request, now] = [withChosenId(given, field), Date.now()];
+    async send(original, { field, mayQueue }) {
+      const [request, now] = [withChosenId(original, field), Date.now()];
       if (!mayQueue) return connection.request<Receipt>(request);
       const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
       const message = delayMs ? { ...rest, at: now + delayMs } : rest;
@@ -66,7 +66,7 @@ export async function connectQueueing(place: Place, reconnectMs: number): Promis
       acceptSendOptions(options, false);
       acceptPayload(data, type);
       try {
-        return await impatient.request<Receipt>(request);
+        return await noRetryConnection.request<Receipt>(request);
       } catch (error) {
         if (!(error instanceof ClosedError)) throw error;
       }

@@ -3,10 +3,10 @@
  * id, so submitting one twice is harmless. A message that the fleet rejects is "set aside": its row stays, with the error.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MessageFailedError, messageOf } from '../../../core/kernel/index.ts';
+import { MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { unlessAborted } from '../abort.ts';
-import { isPassing } from '../partition/requests.ts';
+import { isTransientPartitionError } from '../partition/requests.ts';
 import { encodeError } from '../wire.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
 
@@ -40,10 +40,10 @@ export class Intake {
   /** Starts polling. Resolves once the queued messages have been submitted, or after `START_MS`. */
   async start(): Promise<void> {
     const { backlog, stopping, isResponsible } = this.#options;
-    const look = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
-    const first = backlog.renewRefused().then(look, (error: unknown) => this.#report(error));
+    const poll = (): Promise<void> => (isResponsible() ? this.#takeOrReport() : Promise.resolve());
+    const first = backlog.requeueRefused().then(poll, (error: unknown) => this.#report(error));
     void (async () => {
-      for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await look();
+      for (await first; await sleep(POLL_MS, true, { signal: stopping, ref: false }).catch(() => false);) await poll();
     })();
     if (backlog.exists) await Promise.race([first, sleep(START_MS, null, { ref: false })]);
   }
@@ -58,7 +58,7 @@ export class Intake {
   }
 
   /** Waits while the message is pending. Resolves with its row if it was set aside, and otherwise with null. */
-  async arrival(id: string, signal?: AbortSignal): Promise<BacklogRow | null> {
+  async waitUntilTaken(id: string, signal?: AbortSignal): Promise<BacklogRow | null> {
     for (;;) {
       const { promise: progress } = this.#progress;
       const row = await this.backlog.find(id);
@@ -77,7 +77,7 @@ export class Intake {
 
   #report(error: unknown): void {
     const { warn, stopping } = this.#options;
-    const detail = `queued messages cannot be taken at present, and are kept: ${messageOf(error)}`;
+    const detail = `queued messages cannot be taken at present, and are kept: ${errorMessage(error)}`;
     if (detail !== this.#reported && !stopping.aborted) warn(detail);
     this.#reported = detail;
   }
@@ -122,18 +122,18 @@ export class Intake {
     const detail =
       outcome.status === 'fulfilled'
         ? `the queued message ${name} was not taken, and is kept: message ${outcome.value.id} has its id or idempotency key, but different data`
-        : `the queued message ${name} was refused, and is kept for the next start unless it is cancelled: ${messageOf(outcome.reason)}`;
+        : `the queued message ${name} was refused, and is kept for the next start unless it is cancelled: ${errorMessage(outcome.reason)}`;
     await this.backlog.setAside(row, outcome.status === 'fulfilled' ? 'conflict' : 'refused', detail);
     this.#options.warn(detail);
   }
 }
 
 /** The error for a caller that awaits the result of a message that was set aside. */
-export async function refusalOf(row: BacklogRow): Promise<Error> {
+export async function setAsideError(row: BacklogRow): Promise<Error> {
   return new MessageFailedError(await row.error(), { reason: 'refused' });
 }
 
 function isTemporary(error: unknown): boolean {
   const encoded = encodeError(error);
-  return encoded.retryable || isPassing(encoded);
+  return encoded.retryable || isTransientPartitionError(encoded);
 }

@@ -8,26 +8,26 @@ import { messageMethods } from '../../flow/message-methods.ts';
 import { resultWithin } from '../../flow/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { encodeError } from '../wire.ts';
-import { type Intake, refusalOf } from './intake.ts';
+import { type Intake, setAsideError } from './intake.ts';
 import type { BacklogRow } from './table.ts';
 
 /** The partition number that is reported for a message that is still in the backlog. */
-const BACKLOG = -1;
+const BACKLOG_PARTITION = -1;
 
-export interface Addressing extends Pick<Flow, 'result' | 'settled'> {
+export interface MessageLookupMethods extends Pick<Flow, 'result' | 'settled'> {
   signal(id: string, signal: never, data: unknown, key?: string, by?: OnBehalf): Promise<boolean>;
   cancel(id: string, by?: OnBehalf): Promise<boolean>;
 }
 
-export type Overrides = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
+export type BacklogAwareMethods = Pick<Flow, 'result' | 'settled' | 'signal' | 'cancel' | 'describe' | 'stream'>;
 
 /** Returns the wrapped methods. `taken` gives access to the messages that the fleet has already accepted. */
 export function includingBacklog(
-  flow: Addressing,
+  flow: MessageLookupMethods,
   taken: MessageAccess,
   intake: Intake,
   definition: FleetDefinition,
-): { readonly methods: Overrides; readonly access: MessageAccess } {
+): { readonly methods: BacklogAwareMethods; readonly access: MessageAccess } {
   const { backlog } = intake;
   const access: MessageAccess = {
     ...taken,
@@ -35,31 +35,31 @@ export function includingBacklog(
       const parts = await taken.parts(id);
       if (parts.length > 0 || !backlog.exists) return parts;
       const row = await backlog.find(id);
-      return row === null ? taken.parts(id) : partsOf(row, definition); // the fleet may have accepted it between the two lookups
+      return row === null ? taken.parts(id) : backlogMessageParts(row, definition); // the fleet may have accepted it between the two lookups
     },
     read: (cursor, stop) =>
-      cursor.partition === BACKLOG
-        ? Promise.race([intake.arrival(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
+      cursor.partition === BACKLOG_PARTITION
+        ? Promise.race([intake.waitUntilTaken(cursor.id).then(() => []), stop.wait(new Set()).then(() => null)])
         : taken.read(cursor, stop),
   };
 
   // The backlog is checked before a signal is sent, because a "not found" answer would be stored under the signal's idempotency
   // key. Lookups of one id are chained, so that signals keep their order.
   const lookups = new Map<string, Promise<BacklogRow | null>>();
-  const onceTaken = (id: string, use: (aside: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
+  const onceTaken = (id: string, use: (rejectedRow: BacklogRow | null) => Promise<boolean>): Promise<boolean> => {
     if (typeof id !== 'string' || !backlog.exists) return use(null);
-    const look = (): Promise<BacklogRow | null> => intake.arrival(id);
-    const lookup = lookups.get(id)?.then(look, look) ?? look();
+    const lookUp = (): Promise<BacklogRow | null> => intake.waitUntilTaken(id);
+    const lookup = lookups.get(id)?.then(lookUp, lookUp) ?? lookUp();
     lookups.set(id, lookup);
     return lookup.finally(() => lookups.get(id) === lookup && lookups.delete(id)).then(use);
   };
   const laterResult = async (id: string, signal?: AbortSignal): Promise<unknown> => {
-    const aside = await intake.arrival(id, signal);
-    if (aside !== null) throw await refusalOf(aside);
+    const rejectedRow = await intake.waitUntilTaken(id, signal);
+    if (rejectedRow !== null) throw await setAsideError(rejectedRow);
     return flow.result(id, signal === undefined ? {} : { signal });
   };
   const found = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
-  const methods: Record<keyof Overrides, unknown> = {
+  const methods: Record<keyof BacklogAwareMethods, unknown> = {
     describe: (id: string) => found.describe(id),
     stream: ((id, options) => found.stream(id, options)) satisfies Flow['stream'],
     settled: () => (backlog.exists ? intake.takeAll().then(() => flow.settled()) : flow.settled()),
@@ -71,15 +71,15 @@ export function includingBacklog(
     signal: (id: string, signal: never, data: unknown, key?: string, by?: OnBehalf) =>
       onceTaken(id, () => flow.signal(id, signal, data, key, by)),
     cancel: (id: string, by?: OnBehalf) =>
-      onceTaken(id, async (aside) => {
-        if (aside !== null) await backlog.remove([aside]);
-        return (await flow.cancel(id, by)) || aside !== null;
+      onceTaken(id, async (rejectedRow) => {
+        if (rejectedRow !== null) await backlog.remove([rejectedRow]);
+        return (await flow.cancel(id, by)) || rejectedRow !== null;
       }),
   };
-  return { methods: methods as Overrides, access };
+  return { methods: methods as BacklogAwareMethods, access };
 }
 
-async function partsOf(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
+async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
   const { id, type, attributes } = await row.message();
   const has = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
     contracts.some((one) => one.type === type || one.name === type);
@@ -89,7 +89,7 @@ async function partsOf(row: BacklogRow, { agents }: FleetDefinition): Promise<Me
     type,
     attributes: attributes as MessagePart['attributes'],
     waitsFor: [],
-    partition: BACKLOG,
+    partition: BACKLOG_PARTITION,
     ...(row.state === 'pending'
       ? ({ state: 'queued', isComplete: false } as const)
       : ({ state: 'failed', isComplete: true, error: { kind: 'failed', message: await row.error() } } as const)),

@@ -3,18 +3,18 @@
  * the fleet is.
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
-import { despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
+import { retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
 import { readRegions } from '../cluster/regions/registry.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 import { Backlog, type QueuedMessage } from './table.ts';
 
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.fleet_backlog (
     position bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, fleet text NOT NULL, id_hash text NOT NULL, state text NOT NULL,
     error text, body text NOT NULL, UNIQUE (fleet, id_hash)
   )`,
 ];
-const SEALED = 'sealed:';
+const ENCRYPTED_PREFIX = 'sealed:';
 
 type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
 
@@ -23,17 +23,17 @@ type Link = Pick<ClusterLink, 'database' | 'fleet' | 'cipher'>;
  */
 export async function postgresBacklog(link: Link, giveUp: AbortSignal = AbortSignal.abort()): Promise<Backlog> {
   const { database, fleet } = link;
-  await migrate(database, 'backlog', STEPS);
+  await migrate(database, 'backlog', MIGRATIONS);
   const cipher = await link.cipher();
   return new Backlog(
     {
       table: 'skein.fleet_backlog',
       exists: () => true,
-      query: (text, values) => despiteOutage(() => database.query(text, values), giveUp),
-      seal: async (json) => (cipher === null ? json : SEALED + cipher.encryptBytes(Buffer.from(json)).toString('base64')),
+      query: (text, values) => retryDuringOutage(() => database.query(text, values), giveUp),
+      seal: async (json) => (cipher === null ? json : ENCRYPTED_PREFIX + cipher.encryptBytes(Buffer.from(json)).toString('base64')),
       open: async (stored) =>
-        cipher !== null && stored.startsWith(SEALED)
-          ? (await cipher.decryptBytes(Buffer.from(stored.slice(SEALED.length), 'base64'))).toString()
+        cipher !== null && stored.startsWith(ENCRYPTED_PREFIX)
+          ? (await cipher.decryptBytes(Buffer.from(stored.slice(ENCRYPTED_PREFIX.length), 'base64'))).toString()
           : stored,
     },
     fleet.name,

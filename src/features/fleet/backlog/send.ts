@@ -8,10 +8,10 @@ import type { Receipt, SendOptions } from '../../flow/index.ts';
 import { newId } from '../../flow/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 
-export type SendChosen = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
+export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
 
 /** Returns a function that validates such a message against the fleet's inputs and passes it to `submit`. */
-export function chosenSender(definition: FleetDefinition, submit: (input: Input) => Promise<Receipt>): SendChosen {
+export function createChosenIdSender(definition: FleetDefinition, submit: (input: Input) => Promise<Receipt>): SendWithChosenId {
   const inputs = new Map([...definition.inputs, ...definition.offers].map((one) => [one.type, one]));
   return async ({ type, data, key, ...options }) => {
     const named = [...inputs.values()].filter(({ name }) => name === type);

@@ -4,20 +4,20 @@ import type { Receipt } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
-import { type Addressing, includingBacklog, type Overrides } from './lookup.ts';
-import { chosenSender, type SendChosen } from './send.ts';
+import { type MessageLookupMethods, includingBacklog, type BacklogAwareMethods } from './lookup.ts';
+import { createChosenIdSender, type SendWithChosenId } from './send.ts';
 
 interface ServeOptions extends Omit<IntakeOptions, 'send'> {
-  readonly flow: Addressing;
+  readonly flow: MessageLookupMethods;
   readonly access: MessageAccess;
   readonly submit: (input: Input) => Promise<Receipt>;
 }
 
 export interface ServedBacklog {
   /** Replacements for the flow's methods that also find messages in the backlog. */
-  readonly methods: Overrides;
+  readonly methods: BacklogAwareMethods;
   /** The methods that the command server offers to clients in other processes. */
-  readonly served: Overrides & { readonly access: MessageAccess; readonly sendAfterBacklog: SendChosen };
+  readonly served: BacklogAwareMethods & { readonly access: MessageAccess; readonly sendAfterBacklog: SendWithChosenId };
   /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;
 }
@@ -26,9 +26,9 @@ export function serveBacklog(
   definition: FleetDefinition,
   { flow, access: taken, submit, ...options }: ServeOptions,
 ): ServedBacklog {
-  const send = chosenSender(definition, submit);
+  const send = createChosenIdSender(definition, submit);
   const intake = new Intake({ ...options, send });
   const { methods, access } = includingBacklog(flow, taken, intake, definition);
-  const sendAfterBacklog: SendChosen = (message) => intake.takeAll().then(() => send(message));
+  const sendAfterBacklog: SendWithChosenId = (message) => intake.takeAll().then(() => send(message));
   return { methods, served: { ...methods, access, sendAfterBacklog }, start: () => intake.start() };
 }

@@ -77,7 +77,7 @@ export class Backlog {
     );
     if (added.length > 0) return true;
     const first = await (await this.find(message.id))?.message();
-    if (first !== undefined) return isSame(first, message);
+    if (first !== undefined) return hasSameContent(first, message);
     const [counted] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
     // The fleet has just removed the row that blocked the insert.
     if (Number(counted!.total) < MESSAGES_MAX) return this.add(message);
@@ -106,7 +106,7 @@ export class Backlog {
   }
 
   /** Returns the rows, in any state, whose message matches the predicate. */
-  async filter(isChosen: (message: QueuedMessage) => boolean): Promise<BacklogRow[]> {
+  async filter(matches: (message: QueuedMessage) => boolean): Promise<BacklogRow[]> {
     const found: BacklogRow[] = [];
     const page = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND position > $2 ORDER BY position LIMIT ${BATCH_MAX}`;
     /* oxlint-disable no-await-in-loop -- page by page */
@@ -115,7 +115,7 @@ export class Backlog {
       rows.length > 0;
       rows = await this.#rows(page, rows.at(-1)!.position)
     )
-      for (const row of rows) if (isChosen(await row.message())) found.push(row);
+      for (const row of rows) if (matches(await row.message())) found.push(row);
     /* oxlint-enable no-await-in-loop */
     return found;
   }
@@ -142,7 +142,7 @@ export class Backlog {
     );
   }
 
-  async renewRefused(): Promise<void> {
+  async requeueRefused(): Promise<void> {
     if (this.exists) await this.#query(`UPDATE ${this.#table} SET state = 'pending' WHERE fleet = $1 AND state = 'refused'`);
   }
 
@@ -161,7 +161,7 @@ export class Backlog {
   }
 }
 
-function isSame(a: QueuedMessage, b: QueuedMessage): boolean {
+function hasSameContent(a: QueuedMessage, b: QueuedMessage): boolean {
   const text = ({ type, data }: QueuedMessage): string => canonicalJson([type.split('.')[2] ?? type, data as Json]);
   return text(a) === text(b);
 }

@@ -32,7 +32,7 @@ export async function enterRoster(
   await forgetDeadNodes(database, fleet.name);
   const firstSeen = new Map<string, number>();
   for (; ; await sleep(POLL_MS)) {
-    const isIn = await database.transaction(async (transaction) => {
+    const isAdmitted = await database.transaction(async (transaction) => {
       // The row lock serializes nodes that start at the same time.
       await transaction.query('SELECT 1 FROM skein.cluster_fleet WHERE name = $1 FOR UPDATE', [fleet.name]);
       const roster = await readRoster(transaction, fleet.name);
@@ -55,7 +55,7 @@ export async function enterRoster(
       }
       return conflicts.length === 0 && writeNode(transaction, fleet, entry);
     });
-    if (isIn) return;
+    if (isAdmitted) return;
   }
 }
 

@@ -3,7 +3,7 @@
  * looked up in the roster of nodes. A request is retried until it is answered or times out, also across a change of owner.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClosedError, messageOf, PayloadTooLargeError, SkeinError } from '../../../core/kernel/index.ts';
+import { ClosedError, errorMessage, PayloadTooLargeError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
@@ -27,12 +27,12 @@ export interface Envelope {
  * Delivers an encoded envelope to a node and returns the reply, or null if it did not arrive. An error with the code `no-route`
  * is not retried.
  */
-export type Carrier = (node: NodeInfo, envelope: string, signal: AbortSignal) => Promise<string | null>;
+export type EnvelopeTransport = (node: NodeInfo, envelope: string, signal: AbortSignal) => Promise<string | null>;
 
 export class Asker {
   readonly #database: Queryable;
   readonly #fleet: FleetSettings;
-  readonly #carry: Carrier;
+  readonly #transport: EnvelopeTransport;
   readonly #problem: () => string | null;
   readonly #attempts = new Set<AbortController>();
   #roster: Roster;
@@ -42,11 +42,11 @@ export class Asker {
   #isClosed = false;
 
   /** `problem` returns the reason why the transport is down, if it is, for the error message after a timeout. */
-  constructor(database: Queryable, fleet: FleetSettings, roster: Roster, carry: Carrier, problem: () => string | null) {
+  constructor(database: Queryable, fleet: FleetSettings, roster: Roster, transport: EnvelopeTransport, problem: () => string | null) {
     this.#database = database;
     this.#fleet = fleet;
     this.#roster = roster;
-    this.#carry = carry;
+    this.#transport = transport;
     this.#problem = problem;
   }
 
@@ -55,14 +55,14 @@ export class Asker {
   }
 
   /** Caches a roster, unless the cached one was read later. */
-  learn(roster: Roster): Roster {
+  updateRoster(roster: Roster): Roster {
     if (roster.askedAt > this.#roster.askedAt) this.#roster = roster;
     this.#readError = null;
     return roster;
   }
 
   async read(): Promise<Roster> {
-    return this.learn(await readRoster(this.#database, this.#fleet.name));
+    return this.updateRoster(await readRoster(this.#database, this.#fleet.name));
   }
 
   async ask(target: AskTarget, request: ControlRequest, options: AskOptions = {}): Promise<ControlAnswer> {
@@ -85,9 +85,9 @@ export class Asker {
         if (answer !== null) return answer;
       } catch (error) {
         if (error instanceof SkeinError && error.code === 'no-route') throw new SkeinError('unreachable', error.message);
-        failure = messageOf(error);
+        failure = errorMessage(error);
       }
-      this.#reread(REREAD_MS);
+      this.#refreshRoster(REREAD_MS);
       await sleep(backoffMs(failures, RETRY_MS_MIN, RETRY_MS_MAX));
     }
   }
@@ -118,12 +118,12 @@ export class Asker {
     const abort = (): void => attempt.abort();
     const watch = setInterval(() => {
       if (isLate() || this.#locate(target)?.session !== node.session) abort();
-      else this.#reread(this.#fleet.leaseMs / 4);
+      else this.#refreshRoster(this.#fleet.leaseMs / 4);
     }, WATCH_MS);
     this.#attempts.add(attempt);
     signal?.addEventListener('abort', abort);
     try {
-      return await unlessAborted(this.#carry(node, envelope, attempt.signal), attempt.signal);
+      return await unlessAborted(this.#transport(node, envelope, attempt.signal), attempt.signal);
     } catch (error) {
       if (attempt.signal.aborted) return null;
       throw error;
@@ -138,12 +138,12 @@ export class Asker {
    * Refreshes the roster if it is older than `ageMs`. This runs in the background, so that requests continue with the cached
    * roster during a database outage.
    */
-  #reread(ageMs: number): void {
+  #refreshRoster(ageMs: number): void {
     const isFresh = performance.now() - Math.max(this.#readAt, this.#roster.askedAt) < ageMs;
     if (isFresh || this.#reading !== null || this.#isClosed) return;
     this.#readAt = performance.now();
     this.#reading = this.read()
-      .catch((error: unknown) => (this.#readError = messageOf(error)))
+      .catch((error: unknown) => (this.#readError = errorMessage(error)))
       .finally(() => (this.#reading = null));
   }
 
@@ -154,14 +154,14 @@ export class Asker {
         : node === null
           ? `no node holds the partition ${target.host}`
           : `the node ${node.name}, which holds the partition ${target.host}, did not answer`;
-    const refusals = 'host' in target && node === null ? refusalsOf(this.#roster, target.host) : null;
+    const refusals = 'host' in target && node === null ? describeHostRefusals(this.#roster, target.host) : null;
     const why = this.#readError ?? this.#problem() ?? failure ?? refusals;
     return new SkeinError('unreachable', why === null ? what : `${what}: ${why}`, { retryable: true });
   }
 }
 
 /** Lists the reasons that live nodes have given for refusing to own a host. Returns null if there are none. */
-export function refusalsOf({ nodes }: Roster, host: string): string | null {
+export function describeHostRefusals({ nodes }: Roster, host: string): string | null {
   const reasons = nodes.filter((node) => isLive(node) && Object.hasOwn(node.refuses, host));
   return reasons.map(({ name, refuses }) => `${name}: ${refuses[host]}`).join('; ') || null;
 }

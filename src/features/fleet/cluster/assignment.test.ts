@@ -1,36 +1,36 @@
 import { describe, expect, it } from 'vitest';
 import { assignHosts } from './assignment.ts';
 
-const hostsOf = (count) => Array.from({ length: count }, (_, index) => `h${index}`);
-const nodesOf = (count, accepts) =>
+const makeHosts = (count) => Array.from({ length: count }, (_, index) => `h${index}`);
+const makeNodes = (count, accepts) =>
   Array.from({ length: count }, (_, n) => ({ name: `n${n}`, state: 'up', nats: 'up', accepts }));
-const ownersOf = (plan) => [...plan].map(([host, node]) => ({ host, node }));
+const toOwners = (plan) => [...plan].map(([host, node]) => ({ host, node }));
 const unowned = (hosts) => hosts.map((host) => ({ host, node: null }));
-const loadsOf = (nodes, plan) => nodes.map(({ name }) => [...plan.values()].filter((node) => node === name).length);
+const countLoads = (nodes, plan) => nodes.map(({ name }) => [...plan.values()].filter((node) => node === name).length);
 
 describe('assignHosts', () => {
   it('is even and stable, and moves only the hosts of a node that joins or leaves', () => {
     for (const count of [1, 2, 5, 12, 13, 64])
       for (let size = 1; size <= 7; size++) {
-        const hosts = hostsOf(count);
-        const nodes = nodesOf(size + 1, hosts);
+        const hosts = makeHosts(count);
+        const nodes = makeNodes(size + 1, hosts);
         for (const changing of nodes) {
           const rest = nodes.filter((node) => node !== changing);
           const before = assignHosts(rest, unowned(hosts));
-          const joined = assignHosts(nodes, ownersOf(before));
-          const left = assignHosts(rest, ownersOf(joined));
-          for (const loads of [loadsOf(nodes, joined), loadsOf(rest, left)])
+          const joined = assignHosts(nodes, toOwners(before));
+          const left = assignHosts(rest, toOwners(joined));
+          for (const loads of [countLoads(nodes, joined), countLoads(rest, left)])
             expect(Math.max(...loads) - Math.min(...loads)).toBeLessThanOrEqual(1);
           const moved = hosts.filter((host) => before.get(host) !== joined.get(host));
           expect(moved.map((host) => joined.get(host))).toEqual(Array(Math.floor(count / (size + 1))).fill(changing.name));
           expect(hosts.filter((host) => left.get(host) !== joined.get(host))).toEqual(moved);
-          expect(assignHosts(nodes, ownersOf(joined))).toEqual(joined);
+          expect(assignHosts(nodes, toOwners(joined))).toEqual(joined);
         }
       }
   });
 
   it('gives nothing to a node that drains or does not accept it, and little to one without NATS', () => {
-    const [a, b, c] = nodesOf(3, ['h0', 'h1']);
+    const [a, b, c] = makeNodes(3, ['h0', 'h1']);
     const nodes = [{ ...a, state: 'draining' }, { ...b, nats: 'down', accepts: ['h0', 'h1', 'h2'] }, c];
     const owners = ['n0', 'n1', 'n2', 'n2'].map((node, index) => ({ host: `h${index}`, node }));
     expect([...assignHosts(nodes, owners).values()]).toEqual(['n2', 'n2', 'n1', null]);

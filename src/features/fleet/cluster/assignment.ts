@@ -16,30 +16,30 @@ export function assignHosts(nodes: readonly Candidate[], owners: readonly HostOw
   const load = new Map(up.map(({ name }) => [name, 0]));
   const eligible = new Map(owners.map(({ host }) => [host, eligibleFor(host, up)]));
   const plan = new Map<string, string | null>(owners.map(({ host }) => [host, null]));
-  const loadOf = (node: string): number => load.get(node)!;
-  const lightest = (host: string): string | undefined => eligible.get(host)!.toSorted((a, b) => loadOf(a) - loadOf(b))[0];
+  const hostCount = (node: string): number => load.get(node)!;
+  const leastLoadedNode = (host: string): string | undefined => eligible.get(host)!.toSorted((a, b) => hostCount(a) - hostCount(b))[0];
   const move = (host: string, to: string): void => {
     const from = plan.get(host) ?? null;
-    if (from !== null) load.set(from, loadOf(from) - 1);
-    load.set(to, loadOf(to) + 1);
+    if (from !== null) load.set(from, hostCount(from) - 1);
+    load.set(to, hostCount(to) + 1);
     plan.set(host, to);
   };
 
   for (const { host, node } of owners) if (node !== null && eligible.get(host)!.includes(node)) move(host, node);
-  const free = owners.map(({ host }) => host).filter((host) => plan.get(host) === null && eligible.get(host)!.length > 0);
+  const unowned = owners.map(({ host }) => host).filter((host) => plan.get(host) === null && eligible.get(host)!.length > 0);
   // Place the hosts with the fewest eligible nodes first, so that the others can fill the gaps.
-  for (const host of free.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length)) move(host, lightest(host)!);
+  for (const host of unowned.toSorted((a, b) => eligible.get(a)!.length - eligible.get(b)!.length)) move(host, leastLoadedNode(host)!);
   // Rebalance. Each move lowers the sum of the squared loads, so the loop terminates. On a tie, prefer a host that had no owner,
   // since moving it costs no handover.
-  const movable = [...new Set([...free, ...plan.keys()])].filter((host) => plan.get(host) !== null);
+  const movable = [...new Set([...unowned, ...plan.keys()])].filter((host) => plan.get(host) !== null);
   for (;;) {
     let best = { host: '', gap: 1 };
     for (const host of movable) {
-      const gap = loadOf(plan.get(host)!) - loadOf(lightest(host)!);
+      const gap = hostCount(plan.get(host)!) - hostCount(leastLoadedNode(host)!);
       if (gap > best.gap) best = { host, gap };
     }
     if (best.gap === 1) return plan;
-    move(best.host, lightest(best.host)!);
+    move(best.host, leastLoadedNode(best.host)!);
   }
 }
 

@@ -2,18 +2,18 @@
  * Runs the checks that a node makes when it joins a cluster, and reports them for `skein doctor`. They change nothing in the
  * database.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { partitionCount } from '../names.ts';
 import { clockProblem, conflictWith } from './admission.ts';
-import { refusalsOf } from './asker.ts';
+import { describeHostRefusals } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
 import { readRecord } from './home.ts';
 import { isLive, readRoster, type Roster } from './roster.ts';
 import { checkCertificate, checkKey } from './security/checks.ts';
-import { securePlace } from './security/transport.ts';
-import { disagreement, storedFleets, type WantedSettings } from './settings.ts';
+import { withNatsSecurity } from './security/transport.ts';
+import { describeSettingsConflict, storedFleets, type WantedSettings } from './settings.ts';
 import type { FleetSettings } from './types.ts';
 
 const PING_MS = 5000;
@@ -45,10 +45,10 @@ export async function checkCluster(options: CheckClusterOptions): Promise<readon
       found.push(...(await checkFleet(fleet, await readRoster(database, fleet.name), options, nats?.ok)));
     for (const fleet of fleets.length > 0 ? fleets : [null])
       found.push(...(await checkKey(database, fleet?.name ?? null, options.security)));
-    const holds = fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
-    checks.push(check('postgres', null, `PostgreSQL at ${database.name} answers${holds}`), ...found);
+    const emptyNote = fleets.length > 0 ? '' : `, and holds no fleet ${options.fleet === undefined ? '' : `${options.fleet} `}yet`;
+    checks.push(check('postgres', null, `PostgreSQL at ${database.name} answers${emptyNote}`), ...found);
   } catch (error) {
-    checks.push({ name: 'postgres', ok: false, detail: messageOf(error) });
+    checks.push({ name: 'postgres', ok: false, detail: errorMessage(error) });
   } finally {
     await database?.close();
   }
@@ -58,11 +58,11 @@ export async function checkCluster(options: CheckClusterOptions): Promise<readon
 async function checkNats({ nats, security }: CheckClusterOptions): Promise<ClusterCheck | null> {
   if (nats === undefined) return null;
   try {
-    const { connection, name } = await connectNats(securePlace(nats, security));
+    const { connection, name } = await connectNats(withNatsSecurity(nats, security));
     await connection.close();
     return check('nats', null, `NATS at ${name} answers`);
   } catch (error) {
-    return { name: 'nats', ok: false, detail: messageOf(error) };
+    return { name: 'nats', ok: false, detail: errorMessage(error) };
   }
 }
 
@@ -81,7 +81,7 @@ async function checkFleet(
 ): Promise<ClusterCheck[]> {
   const live = roster.nodes.filter(isLive);
   const settings = `the fleet ${fleet.name} has ${partitionCount(fleet, roster.owners)} partitions and a lease of ${fleet.leaseMs / 1000} s`;
-  const checks = [check('settings', disagreement(fleet, options, live.length > 0), settings)];
+  const checks = [check('settings', describeSettingsConflict(fleet, options, live.length > 0), settings)];
   if (options.node !== undefined) {
     const own = options.home === undefined ? undefined : readRecord(options.home, fleet.name)?.session;
     const node = { name: options.node, nats: hasNats === undefined ? 'none' : 'up' } as const;
@@ -89,10 +89,10 @@ async function checkFleet(
     checks.push(check('node', conflict?.message ?? null, `no other node of ${fleet.name} is in the way of ${options.node}`));
   }
   if (live.length === 0) return [...checks, check('roster', null, `no node of ${fleet.name} is up`)];
-  const silent = hasNats === true ? await silentNodes(fleet, roster, options) : null;
+  const silent = hasNats === true ? await pingNodes(fleet, roster, options) : null;
   const unowned = roster.owners.filter(({ node }) => node === null);
   const waiting = unowned.map(
-    ({ host }) => `no node holds ${host} (${refusalsOf(roster, host) ?? 'a takeover may be under way'})`,
+    ({ host }) => `no node holds ${host} (${describeHostRefusals(roster, host) ?? 'a takeover may be under way'})`,
   );
   return [
     ...checks,
@@ -102,14 +102,14 @@ async function checkFleet(
 }
 
 /** Pings every live node over NATS. Returns the errors of those that did not answer, or null if all did. */
-async function silentNodes(fleet: FleetSettings, { nodes }: Roster, options: CheckClusterOptions): Promise<string | null> {
+async function pingNodes(fleet: FleetSettings, { nodes }: Roster, options: CheckClusterOptions): Promise<string | null> {
   const link = await connectCluster({ ...options, fleet: fleet.name });
   const asked = nodes.filter((node) => isLive(node) && node.nats !== 'none');
   const answers = await Promise.allSettled(
     asked.map(({ name }) => link.ask({ node: name }, { verb: 'ping' }, { timeoutMs: PING_MS })),
   );
   await link.close();
-  return answers.flatMap((one) => (one.status === 'rejected' ? [messageOf(one.reason)] : [])).join('; ') || null;
+  return answers.flatMap((one) => (one.status === 'rejected' ? [errorMessage(one.reason)] : [])).join('; ') || null;
 }
 
 function check(name: ClusterCheck['name'], problem: string | null, found: string): ClusterCheck {

@@ -5,7 +5,7 @@
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
 import { askSocket } from '../socket-request.ts';
-import { Asker, type Carrier } from './asker.ts';
+import { Asker, type EnvelopeTransport } from './asker.ts';
 import { readRecord, recordPath } from './home.ts';
 import { Messenger } from './messenger.ts';
 import type { RegionUrls } from './options.ts';
@@ -14,7 +14,7 @@ import { readRoster } from './roster.ts';
 import { Keyring } from './security/keyring.ts';
 import { openSeal } from './security/message-key.ts';
 import type { SecurityOptions } from './security/options.ts';
-import { openSecureDatabase, securePlace } from './security/transport.ts';
+import { openSecureDatabase, withNatsSecurity } from './security/transport.ts';
 import { findStoredFleet } from './settings.ts';
 import type { ClusterAddress, ClusterLink } from './types.ts';
 
@@ -42,7 +42,7 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
     const cipher = (): Promise<Keyring | null> => Keyring.open(database, fleet.name, security.keySource);
     let connecting: Promise<Messenger> | null = null;
     let messenger: Messenger | null = null;
-    const carry: Carrier = async (node, envelope, signal) => {
+    const transport: EnvelopeTransport = async (node, envelope, signal) => {
       if (home !== undefined && readRecord(home, fleet.name)?.session === node.session) {
         const reply = await askSocket(recordPath(home, fleet.name), 'envelope', JSON.parse(envelope), SOCKET_MS);
         return typeof reply !== 'string' && reply.ok ? JSON.stringify(reply['answer']) : null;
@@ -53,14 +53,14 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
         );
       if (nats === undefined) throw noRoute(`reaching the node ${node.name} requires NATS: pass --nats or set SKEIN_NATS`);
       connecting ??= (async () =>
-        Messenger.connect(securePlace(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
+        Messenger.connect(withNatsSecurity(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
       messenger ??= await connecting.catch((error: Error) => {
         connecting = null;
         throw noRoute(error.message);
       });
       return messenger.send(node, envelope, signal);
     };
-    const asker = new Asker(database, fleet, await readRoster(database, fleet.name), carry, () => messenger?.problem ?? null);
+    const asker = new Asker(database, fleet, await readRoster(database, fleet.name), transport, () => messenger?.problem ?? null);
     const regions = new RegionStores(database, fleet, options.regionStores, (url) =>
       openDatabase(url, security, { connections: 4 }),
     );

@@ -1,7 +1,7 @@
 /**
  * Checks that a cluster's database can store a commit, as a node does when it starts, and reports the outcome for `skein doctor`.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { checkEncoding, type Database, missingPrivileges, trialCommit } from '../../../runtime/postgres/index.ts';
 
 export interface CommitCheck {
@@ -13,7 +13,7 @@ export interface CommitCheck {
 export async function checkCommit(database: Database): Promise<CommitCheck> {
   const missing = await missingPrivileges(database);
   if (missing !== null) return { name: 'permissions', ok: false, detail: missing };
-  const encoding = await checkEncoding(database).then(() => null, messageOf);
+  const encoding = await checkEncoding(database).then(() => null, errorMessage);
   if (encoding !== null) return { name: 'encoding', ok: false, detail: encoding };
   const what = `a test commit in the schema ${database.schema}`;
   try {
@@ -22,6 +22,6 @@ export async function checkCommit(database: Database): Promise<CommitCheck> {
   } catch (error) {
     // 42501 is PostgreSQL's `insufficient_privilege`.
     const isDenied = (error as { cause?: { code?: string } }).cause?.code === '42501';
-    return { name: isDenied ? 'permissions' : 'commit', ok: false, detail: `${what} failed: ${messageOf(error)}` };
+    return { name: isDenied ? 'permissions' : 'commit', ok: false, detail: `${what} failed: ${errorMessage(error)}` };
   }
 }

@@ -53,7 +53,7 @@ export class AnyNode {
   #link: Promise<ClusterLink> | null = null;
   #node: string | null = null;
   /** The last node that did not answer. */
-  #silent: string | null = null;
+  #unresponsiveNode: string | null = null;
   #busy = 0;
   #idle: NodeJS.Timeout | undefined;
 
@@ -71,7 +71,7 @@ export class AnyNode {
       const node = (this.#node ??= await this.#choose(link));
       const timeoutMs = Math.min(ANSWER_MS_MAX, Math.max(ANSWER_MS_MIN, link.fleet.leaseMs));
       const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs }).catch((error: unknown) => {
-        this.#silent = node;
+        this.#unresponsiveNode = node;
         throw error;
       });
       if (!answer.ok || 'error' in answer) this.#node = null; // the node may be starting or stopping, so choose again next time
@@ -143,8 +143,8 @@ export class AnyNode {
     const { home } = this.#options;
     const session = home === undefined ? undefined : readRecord(home, link.fleet.name)?.session;
     const own = this.#options.nats === undefined ? up.find((node) => node.session === session) : undefined;
-    const promising = up.filter(({ name, nats }) => nats !== 'down' && name !== this.#silent);
-    const candidates = promising.length > 0 ? promising : up;
+    const reachable = up.filter(({ name, nats }) => nats !== 'down' && name !== this.#unresponsiveNode);
+    const candidates = reachable.length > 0 ? reachable : up;
     return (own ?? candidates[randomInt(candidates.length)]!).name;
   }
 }

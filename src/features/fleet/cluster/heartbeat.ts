@@ -2,14 +2,14 @@
  * Renews the lease that keeps a node in its cluster and lets it own partitions. If renewals fail, the node gives the lease up by
  * its own clock, before the database can consider it expired.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import { type NodeEntry, readRoster, type Roster, writeNode } from './roster.ts';
 import type { FleetSettings } from './types.ts';
 
 const INTERVAL_MS_MAX = 1000;
 /** The fraction of the lease period that the node relies on. The rest is a margin for stopping work and for clock drift. */
-const USABLE = 0.8;
+const USABLE_LEASE_FRACTION = 0.8;
 
 export interface HeartbeatOptions {
   /** A dedicated connection, so that commits cannot delay a renewal. */
@@ -71,12 +71,12 @@ export class Heartbeat {
     const { database, fleet } = options;
     const isStopped = (): boolean => this.#state === 'stopped';
     if (isStopped()) return;
-    const validUntil = performance.now() + fleet.leaseMs * USABLE;
+    const validUntil = performance.now() + fleet.leaseMs * USABLE_LEASE_FRACTION;
     let roster: Roster | null;
     try {
       roster = (await writeNode(database, fleet, options.entry())) ? await readRoster(database, fleet.name) : null;
     } catch (error) {
-      this.#failure = messageOf(error);
+      this.#failure = errorMessage(error);
       return;
     }
     if (isStopped()) return;

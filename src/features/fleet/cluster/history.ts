@@ -3,7 +3,7 @@
  * ledgers and witnesses (countersigns) them, and it indexes and prunes the history of the partitions that it owns.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import { readWitness } from '../../../runtime/embedded/store/witness.ts';
@@ -79,9 +79,9 @@ export async function startHistory(
         failure = '';
       } catch (error) {
         const isOutage = error instanceof StoreError && error.code === 'busy'; // the node reports database outages itself
-        if (!signal.aborted && !isOutage && failure !== messageOf(error))
-          node.report('warn', `${what} failed: ${messageOf(error)}`);
-        failure = messageOf(error);
+        if (!signal.aborted && !isOutage && failure !== errorMessage(error))
+          node.report('warn', `${what} failed: ${errorMessage(error)}`);
+        failure = errorMessage(error);
       }
     }
   };

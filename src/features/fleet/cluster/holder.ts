@@ -2,15 +2,15 @@
  * Keeps the hosts (partitions) that a cluster node has open in line with the computed assignment of hosts to nodes. It acquires
  * the leases of free hosts, and hands over those that are assigned to another node. Each open host is a `Tenancy`.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
-import { refusalsOf } from './asker.ts';
+import { describeHostRefusals } from './asker.ts';
 import { assignHosts } from './assignment.ts';
 import type { ClusterEvent, Labels } from './options.ts';
 import { Leases, type Roster } from './roster.ts';
-import { type Ending, Tenancy, type TenancyOptions } from './tenancy.ts';
+import { type TenancyEnding, Tenancy, type TenancyOptions } from './tenancy.ts';
 import type { FleetSettings, LeasedHost, NodeInfo } from './types.ts';
 
 const HANDOVER_MS = 25_000; // how long running handlers get when a host moves to balance the load
@@ -18,7 +18,7 @@ const HANDOVER_MS = 25_000; // how long running handlers get when a host moves t
  * How long, in lease periods, a node waits before it tries a host again: after the host failed (`failed`), after the node could
  * not open it (`refused`), and at most if no other node has taken it (`unowned`).
  */
-const PAUSE = { failed: 1, refused: 60, unowned: 2 };
+const RETRY_LEASE_PERIODS = { failed: 1, refused: 60, unowned: 2 };
 
 export interface HolderOptions {
   readonly database: Database;
@@ -37,7 +37,7 @@ interface Refusal {
   readonly at: number;
 }
 
-export class Holder {
+export class PartitionHolder {
   readonly #options: HolderOptions;
   readonly #leases: Leases;
   readonly #shared: TenancyOptions;
@@ -45,7 +45,7 @@ export class Holder {
   readonly #tenancies = new Map<string, { readonly tenancy: Tenancy; readonly done: Promise<void>; isLeaving: boolean }>();
   readonly #refusals = new Map<string, Refusal>();
   #unplaced = new Map<string, string>();
-  #patientUntil = 0;
+  #noTakeoverUntil = 0;
   #isLeaving = false;
 
   constructor(options: HolderOptions) {
@@ -80,7 +80,7 @@ export class Holder {
   get offer(): Pick<NodeInfo, 'accepts' | 'refuses'> {
     const reasons = [...this.#hosts.values()].map(({ name, labels = {} }) => {
       const refusal = this.#refusals.get(name);
-      return [name, missingLabels(labels, this.#options.node.labels) ?? (refusal && messageOf(refusal.error))] as const;
+      return [name, missingLabels(labels, this.#options.node.labels) ?? (refusal && errorMessage(refusal.error))] as const;
     });
     return {
       accepts: reasons.filter(([, why]) => why === undefined).map(([name]) => name),
@@ -89,7 +89,7 @@ export class Holder {
   }
 
   get open(): string[] {
-    return [...this.#tenancies.keys()].filter((host) => this.commandsOf(host) !== null);
+    return [...this.#tenancies.keys()].filter((host) => this.hostCommands(host) !== null);
   }
 
   /** One sentence for each host that no node accepts. */
@@ -102,7 +102,7 @@ export class Holder {
     return [...this.#refusals].filter(([, { kind }]) => kind === 'refused').map(([host, { error }]) => [host, error]);
   }
 
-  commandsOf(host: string): HostCommands | null {
+  hostCommands(host: string): HostCommands | null {
     return this.#tenancies.get(host)?.tenancy.commands ?? null;
   }
 
@@ -120,10 +120,10 @@ export class Holder {
    * Acquires and releases hosts according to a fresh roster. `wasCutOff` is true if this node's previous lease renewal failed or
    * was late.
    */
-  follow(roster: Roster, wasCutOff: boolean): void {
+  applyRoster(roster: Roster, wasCutOff: boolean): void {
     const { node, fleet } = this.#options;
     // After a database outage every lease has expired. Give the other nodes time to renew theirs before taking their hosts.
-    if (wasCutOff) this.#patientUntil = performance.now() + fleet.leaseMs / 2;
+    if (wasCutOff) this.#noTakeoverUntil = performance.now() + fleet.leaseMs / 2;
     const plan = assignHosts(roster.nodes, roster.owners);
     for (const { host, node: owner } of roster.owners) {
       const [held, session] = [this.#tenancies.get(host), roster.sessions.get(host)];
@@ -136,7 +136,7 @@ export class Holder {
           held.tenancy.drain(HANDOVER_MS);
         }
       } else if (isAssigned && !this.#isLeaving && !this.#refusals.has(host)) {
-        const isFree = owner === null && (session === undefined || performance.now() >= this.#patientUntil);
+        const isFree = owner === null && (session === undefined || performance.now() >= this.#noTakeoverUntil);
         if (isLeased || isFree) this.#acquire(host);
       } else if (isLeased) void this.#release(host);
       this.#expireRefusal(host, owner);
@@ -165,7 +165,7 @@ export class Holder {
   #acquire(host: string): void {
     const tenancy = new Tenancy(this.#hosts.get(host)!, this.#shared);
     const done = tenancy.ended.then(async (ending) => {
-      this.#record(host, ending);
+      this.#recordEnding(host, ending);
       // A lease that was not given up on purpose is kept, so that this node reopens the host if no other node has taken it.
       if (ending.kind !== 'missed' && ending.kind !== 'lost') await this.#release(host);
       this.#tenancies.delete(host);
@@ -173,14 +173,14 @@ export class Holder {
     this.#tenancies.set(host, { tenancy, done, isLeaving: false });
   }
 
-  #record(host: string, ending: Ending): void {
+  #recordEnding(host: string, ending: TenancyEnding): void {
     const options = this.#options;
     if (ending.kind === 'released') options.emit('released', 'info', `released the partition ${host}`, host);
     if (ending.kind === 'lost') options.emit('released', 'warn', `closed the partition ${host}, whose lease was lost`, host);
     if (!('error' in ending)) return;
     this.#refusals.set(host, { ...ending, at: performance.now() });
     const what = ending.kind === 'refused' ? `this node cannot open the partition ${host}` : `the partition ${host} failed`;
-    options.emit('refused', 'error', `${what}: ${messageOf(ending.error)}`, host);
+    options.emit('refused', 'error', `${what}: ${errorMessage(ending.error)}`, host);
   }
 
   async #release(host: string): Promise<void> {
@@ -195,7 +195,7 @@ export class Holder {
   #expireRefusal(host: string, owner: string | null): void {
     const refusal = this.#refusals.get(host);
     if (refusal === undefined) return;
-    const periods = Math.min(PAUSE[refusal.kind], owner === null ? PAUSE.unowned : Infinity);
+    const periods = Math.min(RETRY_LEASE_PERIODS[refusal.kind], owner === null ? RETRY_LEASE_PERIODS.unowned : Infinity);
     if (performance.now() - refusal.at >= periods * this.#options.fleet.leaseMs) this.#refusals.delete(host);
   }
 
@@ -203,7 +203,7 @@ export class Holder {
     const before = this.#unplaced;
     this.#unplaced = new Map();
     for (const { host, node } of roster.owners) {
-      const why = node === null && plan.get(host) === null && !this.#isLeaving ? refusalsOf(roster, host) : null;
+      const why = node === null && plan.get(host) === null && !this.#isLeaving ? describeHostRefusals(roster, host) : null;
       if (why === null) continue;
       const detail = `no node can hold the partition ${host}, so its messages wait (${why})`;
       this.#unplaced.set(host, detail);

@@ -39,7 +39,7 @@ export function recordPaths(home: string): string[] {
  */
 export function readRecord(home: string, fleet: string | undefined): NodeRecord | null {
   const paths = recordPaths(home).filter((path) => fleet === undefined || path === recordPath(home, fleet));
-  const records = paths.flatMap(parsed);
+  const records = paths.flatMap(tryReadRecord);
   if (records.length > 1)
     throw new InvalidOptionError(
       `${home} has nodes of ${records.length} fleets (${records.map((one) => one.fleet).join(', ')}): name one of them`,
@@ -61,7 +61,7 @@ export function writeRecord(home: string, record: NodeRecord): void {
 /**
  * Reads one record. An unreadable record counts as missing: the next start rewrites it, and a parse error could quote a password.
  */
-function parsed(path: string): NodeRecord[] {
+function tryReadRecord(path: string): NodeRecord[] {
   try {
     const record = JSON.parse(readFileSync(path, 'utf8')) as NodeRecord;
     return typeof record.store === 'string' ? [record] : [];

@@ -5,21 +5,21 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { checkArgument, SkeinError } from '../../../core/kernel/index.ts';
-import { witnessOf } from '../../../runtime/embedded/index.ts';
+import { witnessPath } from '../../../runtime/embedded/index.ts';
 import type { HostRow } from '../../../runtime/embedded/store/database.ts';
 import { isMoved, markMoved, unmarkMoved } from '../../../runtime/embedded/store/history-moved.ts';
 import { verifyLedger } from '../../../runtime/embedded/store/ledger-check.ts';
-import { lookAtStore, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
+import { readStoreStatus, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
 import { fleetHeads } from '../../../runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
-import { type ImportedStore, importStore, sourceOf } from '../../../runtime/postgres/import.ts';
+import { type ImportedStore, importStore, storeFingerprint } from '../../../runtime/postgres/import.ts';
 import { type Database, trialCommit } from '../../../runtime/postgres/index.ts';
 import { aFleetName, partitionDirectory } from '../names.ts';
 import { openDatabase } from './client.ts';
 import { importControl } from './control/import.ts';
 import { importMemory } from './memory.ts';
 import type { SecurityOptions } from './security/options.ts';
-import { settleFleet, storedFleets } from './settings.ts';
+import { ensureFleetSettings, storedFleets } from './settings.ts';
 
 export interface ImportOptions {
   readonly home: string;
@@ -37,23 +37,23 @@ export interface ImportedFleet {
 
 export async function importFleet({ home, fleet, store, security = {} }: ImportOptions): Promise<ImportedFleet> {
   const path = embeddedStore(home, fleet);
-  const opened = lookAtStore(path)?.opened;
-  if (opened?.alive === true) throw refused(`the fleet ${fleet} is running in process ${opened.pid}: stop it first`);
+  const opened = readStoreStatus(path)?.opened;
+  if (opened?.alive === true) throw migrationError(`the fleet ${fleet} is running in process ${opened.pid}: stop it first`);
   const database = await openDatabase(store, security, { connections: 2 });
   try {
     await trialCommit(database);
     await migrateHistory(database);
     const isCopied = await isCopiedTo(database, fleet, path);
     if (!isCopied) {
-      const [finding] = verifyLedger(path, { witness: witnessOf(home), name: `host/flow/${fleet}` }).findings;
-      if (finding !== undefined) throw refused(`the ledger of the fleet ${fleet} fails verification: ${finding.detail}`);
+      const [finding] = verifyLedger(path, { witness: witnessPath(home), name: `host/flow/${fleet}` }).findings;
+      if (finding !== undefined) throw migrationError(`the ledger of the fleet ${fleet} fails verification: ${finding.detail}`);
       if (isMoved(path) && !(await storedFleets(database)).some(({ name }) => name === fleet))
-        throw refused(
+        throw migrationError(
           `the fleet ${fleet} was moved to another database: run skein migrate ${fleet} --undo to use this copy again`,
         );
     }
     // Using a single partition preserves the order per key, the deduplication keys and the sequence numbers of the outputs.
-    const settings = await settleFleet(database, fleet, { partitions: 1 });
+    const settings = await ensureFleetSettings(database, fleet, { partitions: 1 });
     await importControl(database, home);
     markMoved(
       path,
@@ -85,19 +85,19 @@ async function isCopiedTo(database: Database, fleet: string, path: string): Prom
   const [head] = await fleetHeads(database, fleet);
   const settings = (await storedFleets(database)).find(({ name }) => name === fleet);
   if (head === undefined && (settings?.partitions ?? 1) === 1) return false;
-  const source = withSnapshot(path, (store) => sourceOf(store.prepare('SELECT * FROM host').get() as unknown as HostRow));
+  const source = withSnapshot(path, (store) => storeFingerprint(store.prepare('SELECT * FROM host').get() as unknown as HostRow));
   const same = 'SELECT 1 FROM skein.history_import WHERE host = $1 AND source = $2';
   if ((await database.query(same, [head?.id ?? null, source])).length > 0) return true;
-  throw refused(`PostgreSQL at ${database.name} already holds a fleet ${fleet} with other data: use another database`);
+  throw migrationError(`PostgreSQL at ${database.name} already holds a fleet ${fleet} with other data: use another database`);
 }
 
 function embeddedStore(home: string, fleet: string): string {
   checkArgument('skein migrate', 'fleet', fleet, aFleetName);
   const path = join(partitionDirectory(home, fleet, 0), 'store.db');
-  if (!existsSync(path) || lookAtStore(path) === null) throw refused(`${home} holds no embedded fleet ${fleet}`);
+  if (!existsSync(path) || readStoreStatus(path) === null) throw migrationError(`${home} holds no embedded fleet ${fleet}`);
   return path;
 }
 
-function refused(message: string): SkeinError {
+function migrationError(message: string): SkeinError {
   return new SkeinError('not-migrated', message);
 }

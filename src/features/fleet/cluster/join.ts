@@ -6,21 +6,21 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { askHost, serveCommands } from '../../../platform/host-commands.ts';
 import { StoreError } from '../../../core/ports/index.ts';
-import { type ControlAnswer, type ControlServer, makeHome } from '../../../runtime/embedded/index.ts';
+import { type ControlAnswer, type ControlServer, createStateDirectory } from '../../../runtime/embedded/index.ts';
 import { socketRequest } from '../socket-request.ts';
 import { checkDatabase, enterRoster } from './admission.ts';
 import { openDatabase } from './client.ts';
 import { readRecord, recordPath, touchRecord, writeRecord } from './home.ts';
 import { Messenger } from './messenger.ts';
-import { entryOf, Node } from './node.ts';
+import { initialNodeEntry, Node } from './node.ts';
 import type { ClusterEvent, ClusterOptions } from './options.ts';
 import { isLive, readRoster } from './roster.ts';
 import { admitNode, recordedSecurity } from './security/admit.ts';
-import { securePlace } from './security/transport.ts';
-import { settleFleet } from './settings.ts';
+import { withNatsSecurity } from './security/transport.ts';
+import { ensureFleetSettings } from './settings.ts';
 
 const ASK_AGAIN_MS = 250;
 const RENEWAL_MS_MIN = 2000;
@@ -40,18 +40,18 @@ export interface JoinOptions extends ClusterOptions {
 export async function joinCluster(options: JoinOptions): Promise<Node> {
   const { store, regionStores, nats, home, security = {}, onEvent = () => {}, onFailed = () => {} } = options;
   const opened: { close(): Promise<void> }[] = [];
-  const keep = <T extends (typeof opened)[number]>(part: T): T => (opened.push(part), part);
+  const closeLater = <T extends (typeof opened)[number]>(part: T): T => (opened.push(part), part);
   const disconnect = async (): Promise<void> => void (await Promise.allSettled(opened.splice(0).map((part) => part.close())));
   let node: Node | null = null;
   try {
     const before = readRecord(home, options.fleet);
     const [name, session] = [options.node ?? before?.node ?? newName(), randomUUID()];
     const warn = (detail: string): void => onEvent({ kind: 'cluster', change: 'notice', level: 'warn', node: name, detail });
-    const database = keep(await openDatabase(store, security, { onConnectionLimit: warn }));
-    keep(await serveHome(home, options.fleet, () => node));
+    const database = closeLater(await openDatabase(store, security, { onConnectionLimit: warn }));
+    closeLater(await serveNodeSocket(home, options.fleet, () => node));
     await checkDatabase(database, warn);
-    const fleet = await settleFleet(database, options.fleet, options);
-    const admission = keep(
+    const fleet = await ensureFleetSettings(database, options.fleet, options);
+    const admission = closeLater(
       await admitNode({
         database,
         fleet: fleet.name,
@@ -65,11 +65,11 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       }),
     );
     const { seal, cipher, spiffeId } = admission;
-    const messenger = nats === undefined ? null : keep(await Messenger.connect(securePlace(nats, security), fleet, seal));
+    const messenger = nats === undefined ? null : closeLater(await Messenger.connect(withNatsSecurity(nats, security), fleet, seal));
     await messenger?.serve(session, async (envelope) => node?.receive(envelope) ?? 'null');
     if (messenger?.problem != null) throw new SkeinError('unreachable', messenger.problem);
     const queryMs = Math.max(RENEWAL_MS_MIN, fleet.leaseMs / 3);
-    const heartbeatDatabase = keep(await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }));
+    const heartbeatDatabase = closeLater(await openDatabase(store, security, { connections: 1, queryMs, onConnectionLimit: warn }));
     const parts = {
       name,
       session,
@@ -82,7 +82,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
       cipher,
       spiffeId,
     };
-    await enterRoster(database, fleet, entryOf(parts), before?.session ?? null, (detail) =>
+    await enterRoster(database, fleet, initialNodeEntry(parts), before?.session ?? null, (detail) =>
       onEvent({ kind: 'cluster', change: 'notice', level: 'info', node: name, detail }),
     );
     node = new Node({ ...parts, onEvent, onFailed, disconnect }, await readRoster(database, fleet.name));
@@ -109,9 +109,9 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
 /**
  * Opens the node's command socket. The socket also acts as a lock against a second node of the fleet in the same state directory.
  */
-async function serveHome(home: string, fleet: string, node: () => Node | null): Promise<ControlServer> {
+async function serveNodeSocket(home: string, fleet: string, node: () => Node | null): Promise<ControlServer> {
   const path = recordPath(home, fleet);
-  makeHome(home);
+  createStateDirectory(home);
   touchRecord(path);
   const starting: ControlAnswer = { ok: false, detail: 'the node is starting' };
   try {
@@ -150,7 +150,7 @@ async function checkReachable(node: Node, servers: string, since = performance.n
     // A request to a node that has just died or restarted fails at once, so try again until the timeout.
     if (performance.now() - since < timeoutMs - ASK_AGAIN_MS)
       return await sleep(ASK_AGAIN_MS).then(() => checkReachable(node, servers, since));
-    const why = messageOf((error as AggregateError).errors[silent]);
+    const why = errorMessage((error as AggregateError).errors[silent]);
     throw new SkeinError('unreachable', `${why}; check that it uses the same NATS cluster and account as this node (${servers})`);
   } finally {
     answered.abort();

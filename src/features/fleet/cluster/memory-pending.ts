@@ -3,10 +3,10 @@
  * can complete it after a failover.
  */
 import { randomUUID } from 'node:crypto';
-import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
+import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { type Cipher, openValue, sealValue } from '../../memory/shared/cipher.ts';
-import type { Unlearned } from '../../memory/unlearned.ts';
+import type { PendingLearnRequest } from '../../memory/unlearned.ts';
 import { PendingLearns } from '../fleet-memory-pending.ts';
 import type { PendingLearn } from '../recall.ts';
 import type { RequestStore, StoredRequest } from '../uncommitted-learns.ts';
@@ -59,14 +59,14 @@ export class PendingRows implements RequestStore {
   }
 
   /** Returns the texts of the pending requests of all partitions. */
-  async unlearned(): Promise<Unlearned[]> {
+  async unlearned(): Promise<PendingLearnRequest[]> {
     const rows = await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1');
     const place = `skein.memory_pending in PostgreSQL at ${this.#database.name}`;
     return Promise.all(rows.map(async ({ key, request }) => ({ place, text: (await this.#open(key, request)).text })));
   }
 
   /** Deletes one user's pending requests in all partitions. `user` is the hash of the user's id. */
-  async discardOf(user: string): Promise<void> {
+  async discardForUser(user: string): Promise<void> {
     for (const { key, request } of await this.#query('SELECT key, request FROM skein.memory_pending WHERE fleet = $1'))
       if ((await this.#open(key, request)).user === user) await this.remove(key);
   }
@@ -86,6 +86,6 @@ export class PendingRows implements RequestStore {
   }
 
   #query(text: string, ...values: readonly unknown[]): Promise<Row[]> {
-    return despiteOutage(() => this.#database.query<Row>(text, [this.#fleet, ...values]), this.#giveUp);
+    return retryDuringOutage(() => this.#database.query<Row>(text, [this.#fleet, ...values]), this.#giveUp);
   }
 }

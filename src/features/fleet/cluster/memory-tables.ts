@@ -8,7 +8,7 @@ import { byteaArray } from '../../../runtime/postgres/array-parameter.ts';
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
 import type { SharedRows } from '../../memory/shared/rows.ts';
 
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.memory_head (fleet text PRIMARY KEY, id text NOT NULL, version bigint NOT NULL);
    CREATE TABLE skein.memory_row (fleet text, key text, version bigint NOT NULL, bytes bytea NOT NULL, PRIMARY KEY (fleet, key));
    CREATE INDEX memory_row_version ON skein.memory_row (fleet, version);
@@ -58,7 +58,7 @@ export class PostgresRows implements SharedRows {
   }
 
   static async open(database: Database, fleet: string): Promise<PostgresRows> {
-    await migrate(database, 'memory', STEPS);
+    await migrate(database, 'memory', MIGRATIONS);
     await createHead(database, fleet);
     return new PostgresRows(database, fleet);
   }

@@ -4,7 +4,7 @@
  */
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
-import { type Database, despiteOutage } from '../../../runtime/postgres/index.ts';
+import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
 import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../fleet-memory.ts';
@@ -39,15 +39,15 @@ export async function startMemory(
   stopping: AbortSignal,
   region: OwnRegion | null = null,
 ): Promise<ClusterMemory> {
-  const given = definition.memoryOptions();
-  if (given.consensus !== undefined || given.nats !== undefined)
+  const memorySettings = definition.memoryOptions();
+  if (memorySettings.consensus !== undefined || memorySettings.nats !== undefined)
     throw new InvalidOptionError(
       '"memory.consensus" and "memory.nats" are for embedded fleets: the nodes of a cluster share one memory through PostgreSQL',
     );
-  const shared = await startReplica(node, given, stopping, null);
+  const shared = await startReplica(node, memorySettings, stopping, null);
   const own =
     region &&
-    (await startReplica(node, given, stopping, region).catch(async (error: unknown) => {
+    (await startReplica(node, memorySettings, stopping, region).catch(async (error: unknown) => {
       await shared.close();
       throw error;
     }));
@@ -81,7 +81,7 @@ export async function startMemory(
 
 async function startReplica(
   node: ClusterNode,
-  given: Partial<MemoryOptions>,
+  memorySettings: Partial<MemoryOptions>,
   stopping: AbortSignal,
   region: OwnRegion | null,
 ): Promise<Replica> {
@@ -93,27 +93,27 @@ async function startReplica(
   const { fleet, home } = node;
   const { database } = region ?? node;
   const cipher = await node.cipher();
-  const parts = { database, fleet, home, cipher, given, stopping, onProblem, region: region?.name };
-  const { replica, pending } = await replicaOf(parts);
+  const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, region: region?.name };
+  const { replica, pending } = await createReplica(parts);
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
     pending,
     open: () => replica.open(),
     settled: () => replica.settled(),
-    discardPending: (user) => pending.discardOf(user),
+    discardPending: (user) => pending.discardForUser(user),
     metrics: () => replica.metrics(),
     close: () => replica.close(),
     read: (id) => replica.read(id),
-    catchUp: (signal) => despiteOutage(() => opened.syncStore(), signal),
+    catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
-      despiteOutage(async () => {
+      retryDuringOutage(async () => {
         const ids = await replica.search(request, caller);
         await opened.flushStore(); // a node that takes over the handler must be able to read these ids
         return ids;
       }, caller.signal),
-    change: (id, revision, caller) => despiteOutage(() => replica.change(id, revision, caller), caller.signal),
-    learn: (request, caller, since) => despiteOutage(() => replica.learn(request, caller, since), caller.signal),
+    change: (id, revision, caller) => retryDuringOutage(() => replica.change(id, revision, caller), caller.signal),
+    learn: (request, caller, since) => retryDuringOutage(() => replica.learn(request, caller, since), caller.signal),
   };
 }
 
@@ -133,12 +133,12 @@ export async function importMemory(
     stopping: AbortSignal.abort(),
     onProblem: () => {},
   } as const;
-  const { replica } = await replicaOf(parts);
+  const { replica } = await createReplica(parts);
   // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
   await replica.openIfStored().finally(() => replica.close());
 }
 
-async function replicaOf(parts: {
+async function createReplica(parts: {
   readonly database: Database;
   readonly fleet: FleetSettings;
   readonly region?: string | undefined;
@@ -149,7 +149,7 @@ async function replicaOf(parts: {
   readonly onProblem: (problem: string | null) => void;
 }): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
   const { database, fleet, home, region, onProblem } = parts;
-  const cipher = passphraseCipher(fleet.id) ?? cipherOf(parts.cipher);
+  const cipher = passphraseCipher(fleet.id) ?? toMemoryCipher(parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
@@ -160,6 +160,6 @@ async function replicaOf(parts: {
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending };
 }
 
-function cipherOf(cipher: StoreCipher | null): Cipher | null {
+function toMemoryCipher(cipher: StoreCipher | null): Cipher | null {
   return cipher && { seal: (bytes) => cipher.encryptBytes(bytes), open: (bytes) => cipher.decryptBytes(bytes) };
 }

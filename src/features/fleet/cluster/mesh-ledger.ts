@@ -3,7 +3,7 @@
  * partition.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import { partitionHost } from '../names.ts';
@@ -26,23 +26,23 @@ export async function appendToLedger(node: ClusterNode, idempotencyKey: string, 
 
 /** The actor and the command that a partition needs in order to serve `appendToLedger`. */
 export const MESH_LEDGER: Pick<HostInternals, 'rooms' | 'commands'> = {
-  rooms: [() => new EntryRoom()],
-  commands: (say) => ({
+  rooms: [() => new EntryActor()],
+  commands: (submit) => ({
     async 'mesh-entry'({ entry, idempotencyKey }) {
-      await say(RecordEntry, { entry }, { priority: 0, idempotencyKey: String(idempotencyKey) });
+      await submit(RecordEntry, { entry }, { priority: 0, idempotencyKey: String(idempotencyKey) });
       return { ok: true };
     },
   }),
 };
 
-class EntryRoom implements Room<RoomInput, unknown, null> {
+class EntryActor implements Actor<ActorInput, unknown, null> {
   readonly name = 'mesh-entries';
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [RecordEntry];
 
   load(): void {}
 
-  handle(input: RoomInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, _context: Context, out: Effects): void {
     if (input.kind === 'message') out.audit({ kind: 'decision', body: (input.envelope.data as { entry: Json }).entry });
   }
 

@@ -4,12 +4,12 @@
  * carries frames between them, and runs the root while this node has the root lease.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Json, messageOf } from '../../../core/kernel/index.ts';
+import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
 import type { Retention } from '../../../runtime/embedded/store/retention.ts';
 import type { Frame, OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
-import { ledgerEntry, PARTS } from '../mesh/ledger-entry.ts';
+import { ledgerEntry, OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { MeshLink } from '../mesh/link.ts';
 import { packFrame, unpackFrame } from './mesh-frames.ts';
 import { appendToLedger } from './mesh-ledger.ts';
@@ -43,7 +43,7 @@ export class ClusterMeshLink implements MeshLink {
   readonly #retention: Retention | undefined;
   readonly #closed = new AbortController();
   /** The sessions of the nodes that accept compressed frames. */
-  #unpacking = new Set<string>();
+  #compressionPeers = new Set<string>();
   readonly #elect = oneAtATime(
     () => this.#followLease(),
     (error) => this.#report("reading the lease of the mesh's root", error),
@@ -121,14 +121,14 @@ export class ClusterMeshLink implements MeshLink {
     // Notify the root. Once it has answered, its operations wait for this node's members. If it does not answer in time, it finds
     // this node in the roster later.
     const root = this.#sectors().find(({ session }) => session === this.#lease?.session);
-    const patience = { timeoutMs: node.fleet.leaseMs, signal: this.#closed.signal };
-    if (root !== undefined) await node.ask({ node: root.name }, { verb: 'mesh-sector' }, patience).catch(() => {});
+    const askOptions = { timeoutMs: node.fleet.leaseMs, signal: this.#closed.signal };
+    if (root !== undefined) await node.ask({ node: root.name }, { verb: 'mesh-sector' }, askOptions).catch(() => {});
   }
 
   async #followLease(): Promise<void> {
     const [node, { tables, handlers }] = [this.#node, this.#started!];
     if (this.#closed.signal.aborted) return;
-    const isCandidate = node.hasLease && candidatesOf(this.#sectors()).some(({ session }) => session === node.session);
+    const isCandidate = node.hasLease && rootCandidates(this.#sectors()).some(({ session }) => session === node.session);
     let lease = await tables.root();
     if (!isCandidate || lease?.term !== this.#root?.term) this.#root?.stop();
     if (this.#root?.isRunning !== true && (lease === null || lease.session === node.session)) {
@@ -139,7 +139,7 @@ export class ClusterMeshLink implements MeshLink {
       if (isCandidate || wasOwn) void node.announce();
     }
     this.#root?.handle({ type: 'nodes', nodes: this.#sectors().map(({ name }) => name) });
-    this.#unpacking = new Set(this.#sectors().flatMap(({ session }) => (this.#unpacking.has(session) ? session : [])));
+    this.#compressionPeers = new Set(this.#sectors().flatMap(({ session }) => (this.#compressionPeers.has(session) ? session : [])));
     const hasChanged = lease?.term !== this.#lease?.term;
     this.#lease = lease;
     if (hasChanged && lease !== null) handlers.onRootChanged();
@@ -170,14 +170,14 @@ export class ClusterMeshLink implements MeshLink {
 
   #post(session: string, post: Post & { readonly frame: Frame }): void {
     if (session === this.#node.session) return queueMicrotask(() => this.#receive(post, session));
-    const frame = this.#unpacking.has(session) ? packFrame(post.frame) : post.frame;
+    const frame = this.#compressionPeers.has(session) ? packFrame(post.frame) : post.frame;
     this.#node.post(session, { ...post, frame, ...(post.frame.ping !== undefined && { unpacks: true }) });
   }
 
   /** Drops frames from a former root or a dead node. If this node's view is out of date, the sender retransmits the frame. */
   #receive({ to, frame: packed, unpacks }: Post, from: string): void {
     if (this.#closed.signal.aborted) return;
-    if (unpacks === true) this.#unpacking.add(from);
+    if (unpacks === true) this.#compressionPeers.add(from);
     const frame = unpackFrame(packed);
     if (to === 'sector') return from === this.#lease?.session ? this.#started?.handlers.onFrame(frame) : undefined;
     const sector = this.#sectors().find(({ session }) => session === from);
@@ -189,7 +189,7 @@ export class ClusterMeshLink implements MeshLink {
     const { tables } = this.#started!;
     for (const id of await tables.unrecorded()) {
       const records = await tables.store(id, {}, null);
-      for (const part of PARTS)
+      for (const part of OPERATION_PARTS)
         await appendToLedger(
           this.#node,
           `mesh/${records.begin!.run}/${part}`,
@@ -210,14 +210,14 @@ export class ClusterMeshLink implements MeshLink {
   /** Logs a failure once. The work is retried after the next lease renewal. */
   #report(what: string, error: unknown): void {
     const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
-    const detail = `${what} failed: ${messageOf(error)}`;
+    const detail = `${what} failed: ${errorMessage(error)}`;
     if (!isOutage && !this.#closed.signal.aborted && detail !== this.#reported) this.#node.report('warn', detail);
     this.#reported = detail;
   }
 }
 
 /** The nodes that may become the root. A node that is stopping or has lost NATS qualifies only if no other does. */
-function candidatesOf(sectors: readonly NodeInfo[]): readonly NodeInfo[] {
+function rootCandidates(sectors: readonly NodeInfo[]): readonly NodeInfo[] {
   const up = sectors.filter(({ state }) => state === 'up');
   return [up.filter(({ nats }) => nats !== 'down'), up].find(({ length }) => length > 0) ?? sectors;
 }

@@ -3,7 +3,7 @@
  * `Root` state machine, sends its frames and performs its database writes.
  */
 import { randomUUID } from 'node:crypto';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { type Frame, Root, type RootEffect, type RootInput } from '../../mesh/core/index.ts';
 import type { MeshClock } from '../mesh/alarm.ts';
 import { Driver } from '../mesh/driver.ts';
@@ -56,7 +56,7 @@ export class RunningRoot {
         this.handle({ type: 'stored', id, records: stored });
         if (records.result !== undefined) this.#options.onFinished();
       },
-      (error: unknown) => this.handle({ type: 'store-failed', id, message: messageOf(error) }),
+      (error: unknown) => this.handle({ type: 'store-failed', id, message: errorMessage(error) }),
     );
   }
 }

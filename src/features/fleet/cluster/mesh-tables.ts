@@ -8,11 +8,11 @@ import { StoreError } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
-import { PARTS } from '../mesh/ledger-entry.ts';
+import { OPERATION_PARTS } from '../mesh/ledger-entry.ts';
 import type { ClusterNode } from './types.ts';
 
 // `key` is a hash of the operation's id, which may be any string. `conductor` is the session of the node that runs a local operation.
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.mesh_root (fleet text PRIMARY KEY, term integer NOT NULL, session text);
   CREATE TABLE skein.mesh_operation (
     fleet text, key text, conductor text, id text NOT NULL, begin text, decision text, result text,
@@ -24,7 +24,7 @@ const STEPS = [
 ];
 
 // Migrated separately, so that nodes of an earlier release can still open the tables above.
-const SECTOR_STEPS = [
+const SECTOR_MIGRATIONS = [
   `CREATE TABLE skein.mesh_sector (
     fleet text, node text, session text NOT NULL, revision integer NOT NULL, record text NOT NULL, PRIMARY KEY (fleet, node)
   )`,
@@ -34,13 +34,13 @@ const SECTOR_STEPS = [
  * Guarded by session and revision, so that neither a former process of the node nor a delayed write can replace a later record.
  */
 const WRITE_SECTOR = `
-  INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAlive('$3')}
+  INSERT INTO skein.mesh_sector AS s SELECT $1, $2, $3, $4, $5 WHERE ${isAliveSql('$3')}
   ON CONFLICT (fleet, node) DO UPDATE SET session = $3, revision = $4, record = $5 WHERE s.session <> $3 OR s.revision <= $4
   RETURNING revision`;
 
 const CLAIM = `
   INSERT INTO skein.mesh_root AS r VALUES ($1, 1, $2)
-  ON CONFLICT (fleet) DO UPDATE SET term = r.term + 1, session = $2 WHERE r.session = $2 OR NOT ${isAlive('r.session')}
+  ON CONFLICT (fleet) DO UPDATE SET term = r.term + 1, session = $2 WHERE r.session = $2 OR NOT ${isAliveSql('r.session')}
   RETURNING term`;
 
 /** `FOR SHARE` makes the next root's claim wait for this write, so that the new root sees it. */
@@ -49,10 +49,10 @@ const WRITE = `
   SELECT $1, $2, CASE WHEN $4::integer IS NULL THEN $3 END, $5, $6, $7, $8, CASE WHEN $8::text IS NOT NULL THEN now() END
   WHERE $4 IS NULL OR EXISTS (SELECT FROM skein.mesh_root WHERE fleet = $1 AND session = $3 AND term = $4 FOR SHARE)
   ON CONFLICT (fleet, key) DO UPDATE SET
-    ${[...PARTS, 'finished_at'].map((column) => `${column} = coalesce(o.${column}, excluded.${column})`).join(', ')}
+    ${[...OPERATION_PARTS, 'finished_at'].map((column) => `${column} = coalesce(o.${column}, excluded.${column})`).join(', ')}
   RETURNING begin, decision, result`;
 
-type Row = Readonly<Record<(typeof PARTS)[number], string | null>>;
+type Row = Readonly<Record<(typeof OPERATION_PARTS)[number], string | null>>;
 
 export interface RootLease {
   readonly session: string;
@@ -72,14 +72,14 @@ export class MeshTables {
   }
 
   static async open(node: ClusterNode): Promise<MeshTables> {
-    await migrate(node.database, 'mesh', STEPS);
-    await migrate(node.database, 'mesh-sector', SECTOR_STEPS);
+    await migrate(node.database, 'mesh', MIGRATIONS);
+    await migrate(node.database, 'mesh-sector', SECTOR_MIGRATIONS);
     return new MeshTables(node, await node.cipher());
   }
 
   /** Returns the current root's lease, or null if there is none. It is valid as long as its node's lease is. */
   async root(): Promise<RootLease | null> {
-    const query = `SELECT session, term FROM skein.mesh_root r WHERE fleet = $1 AND ${isAlive('r.session')}`;
+    const query = `SELECT session, term FROM skein.mesh_root r WHERE fleet = $1 AND ${isAliveSql('r.session')}`;
     return (await this.#database.query<RootLease>(query, [this.#fleet]))[0] ?? null;
   }
 
@@ -95,15 +95,15 @@ export class MeshTables {
 
   /** Writes the parts that are not stored yet, and returns all stored parts. `term` is null for a local operation. */
   async store(id: string, records: OperationRecords, term: number | null): Promise<OperationRecords> {
-    const parts = PARTS.map((part) => (records[part] === undefined ? null : this.#encode(records[part])));
+    const parts = OPERATION_PARTS.map((part) => (records[part] === undefined ? null : this.#encode(records[part])));
     if (parts.every((part) => part === null)) {
       const query = 'SELECT begin, decision, result FROM skein.mesh_operation WHERE fleet = $1 AND key = $2';
-      return this.#recordsOf((await this.#database.query<Row>(query, [this.#fleet, keyOf(id)]))[0]);
+      return this.#decodeRecords((await this.#database.query<Row>(query, [this.#fleet, operationKey(id)]))[0]);
     }
-    const values = [this.#fleet, keyOf(id), this.#session, term, this.#encode({ id }), ...parts];
+    const values = [this.#fleet, operationKey(id), this.#session, term, this.#encode({ id }), ...parts];
     const [row] = await this.#database.query<Row>(WRITE, values);
     if (row === undefined) throw new StoreError('busy', 'this node is no longer the root of the mesh');
-    return this.#recordsOf(row);
+    return this.#decodeRecords(row);
   }
 
   async loadSector(node: string): Promise<SectorRecord | null> {
@@ -122,7 +122,7 @@ export class MeshTables {
 
   /** The ids of operations without a result, except the local operations of live nodes. */
   unfinished(): Promise<string[]> {
-    return this.#ids(`finished_at IS NULL AND NOT ${isAlive('o.conductor')}`);
+    return this.#ids(`finished_at IS NULL AND NOT ${isAliveSql('o.conductor')}`);
   }
 
   /** The ids of finished operations that are not in the ledger yet. */
@@ -132,7 +132,7 @@ export class MeshTables {
 
   async markRecorded(id: string): Promise<void> {
     const update = 'UPDATE skein.mesh_operation SET recorded = true WHERE fleet = $1 AND key = $2';
-    await this.#database.query(update, [this.#fleet, keyOf(id)]);
+    await this.#database.query(update, [this.#fleet, operationKey(id)]);
   }
 
   async prune(maxAgeMs: number): Promise<void> {
@@ -146,9 +146,9 @@ export class MeshTables {
     return Promise.all(rows.map(async ({ id }) => ((await this.#decode(id)) as { id: string }).id));
   }
 
-  async #recordsOf(row: Row | undefined): Promise<OperationRecords> {
+  async #decodeRecords(row: Row | undefined): Promise<OperationRecords> {
     const records: Record<string, unknown> = {};
-    for (const part of PARTS) if (row?.[part] != null) records[part] = await this.#decode(row[part]);
+    for (const part of OPERATION_PARTS) if (row?.[part] != null) records[part] = await this.#decode(row[part]);
     return records;
   }
 
@@ -163,10 +163,10 @@ export class MeshTables {
   }
 }
 
-function keyOf(id: string): string {
+function operationKey(id: string): string {
   return createHash('sha256').update(JSON.stringify(id)).digest('hex');
 }
 
-function isAlive(session: string): string {
+function isAliveSql(session: string): string {
   return `EXISTS (SELECT FROM skein.cluster_node n WHERE n.fleet = $1 AND n.session = ${session} AND n.expires_at > clock_timestamp())`;
 }

@@ -3,7 +3,7 @@
  * encrypted and authenticated. A process is addressed by its session id.
  */
 import { randomUUID } from 'node:crypto';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { NatsPlace } from '../../../core/ports/index.ts';
 import { connectNats } from '../../../runtime/nats/client.ts';
 import { NatsRequests } from '../../../runtime/nats/requests.ts';
@@ -47,10 +47,10 @@ export class Messenger {
     return this.#requests.serve(session, async (sealed, id) => {
       try {
         const request = await this.#seal.open(sealed, `request ${session} ${id}`);
-        const text = await answer(textOf(request));
+        const text = await answer(decodeUtf8(request));
         return Buffer.concat([Uint8Array.of(ANSWERED), await this.#seal.seal(Buffer.from(text), `answer ${session} ${id}`)]);
       } catch (error) {
-        return Buffer.concat([Uint8Array.of(REFUSED), Buffer.from(messageOf(error))]);
+        return Buffer.concat([Uint8Array.of(REFUSED), Buffer.from(errorMessage(error))]);
       }
     });
   }
@@ -65,8 +65,8 @@ export class Messenger {
     const answer = await this.#requests.request(session, id, sealed, signal);
     if (answer === null) return null;
     const body = answer.subarray(1);
-    if (answer[0] !== ANSWERED) throw new SkeinError('unreachable', `the node ${name} refused the request: ${textOf(body)}`);
-    return textOf(await this.#seal.open(body, `answer ${session} ${id}`));
+    if (answer[0] !== ANSWERED) throw new SkeinError('unreachable', `the node ${name} refused the request: ${decodeUtf8(body)}`);
+    return decodeUtf8(await this.#seal.open(body, `answer ${session} ${id}`));
   }
 
   /** Subscribes to one-way messages. `onMessage` must not throw. A message that fails authentication is dropped. */
@@ -74,7 +74,7 @@ export class Messenger {
     this.#requests.receive(session, (sealed, from) => {
       this.#receiving = this.#receiving
         .then(() => this.#seal.open(sealed, `post ${session} ${from}`))
-        .then((message) => onMessage(textOf(message), from), ignore);
+        .then((message) => onMessage(decodeUtf8(message), from), ignore);
     });
   }
 
@@ -91,7 +91,7 @@ export class Messenger {
   }
 }
 
-function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+function decodeUtf8({ buffer, byteOffset, length }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, length).toString();
 }
 

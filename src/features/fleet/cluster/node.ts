@@ -4,15 +4,15 @@
  * process lifetime of a node.
  */
 import { hostname } from 'node:os';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem } from './admission.ts';
-import { Asker, type Carrier, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
+import { Asker, type EnvelopeTransport, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
 import { Heartbeat } from './heartbeat.ts';
-import { Holder } from './holder.ts';
+import { PartitionHolder } from './holder.ts';
 import type { Messenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
 import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
@@ -48,7 +48,7 @@ export class Node implements ClusterNode {
   readonly database: Database;
   readonly #parts: NodeParts;
   readonly #asker: Asker;
-  readonly #holder: Holder;
+  readonly #holder: PartitionHolder;
   readonly #heartbeat: Heartbeat;
   readonly #served = new Set<HostCommands>();
   readonly #listeners = new Set<(view: ClusterView) => void>();
@@ -65,10 +65,10 @@ export class Node implements ClusterNode {
     const { name, session, fleet, database, messenger } = parts;
     [this.name, this.session, this.home, this.labels] = [name, session, parts.home, parts.labels];
     [this.fleet, this.database, this.#parts] = [fleet, database, parts];
-    const carry: Carrier = async (node, envelope, signal) =>
+    const transport: EnvelopeTransport = async (node, envelope, signal) =>
       node.session === session ? this.receive(envelope) : (messenger?.send(node, envelope, signal) ?? null);
-    this.#asker = new Asker(database, fleet, roster, carry, () => messenger?.problem ?? null);
-    this.#holder = new Holder({
+    this.#asker = new Asker(database, fleet, roster, transport, () => messenger?.problem ?? null);
+    this.#holder = new PartitionHolder({
       database,
       fleet,
       node: parts,
@@ -81,7 +81,7 @@ export class Node implements ClusterNode {
       database: parts.heartbeatDatabase,
       fleet,
       entry: () => ({
-        ...entryOf(parts),
+        ...initialNodeEntry(parts),
         ...this.#holder.offer,
         ...this.#sector,
         state: this.#holder.isLeaving ? 'draining' : 'up',
@@ -141,7 +141,7 @@ export class Node implements ClusterNode {
   }
 
   holds(host: string): boolean {
-    return this.hasLease && this.#holder.commandsOf(host) !== null;
+    return this.hasLease && this.#holder.hostCommands(host) !== null;
   }
 
   /**
@@ -211,7 +211,7 @@ export class Node implements ClusterNode {
   }
 
   degraded(): string[] {
-    const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${messageOf(error)}`);
+    const refused = this.#holder.refused.map(([host, error]) => `this node cannot open ${host}: ${errorMessage(error)}`);
     return [
       ...this.#problems(),
       ...this.#holder.unplaced,
@@ -248,7 +248,7 @@ export class Node implements ClusterNode {
 
   /** Runs a command of the node itself. */
   answer(request: ControlRequest): Promise<ControlAnswer> {
-    return run([...this.#served].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
+    return runCommand([...this.#served].findLast((commands) => Object.hasOwn(commands, request.verb)) ?? {}, request);
   }
 
   /**
@@ -279,23 +279,23 @@ export class Node implements ClusterNode {
    */
   async #answerFor(host: string, request: ControlRequest): Promise<ControlAnswer | null> {
     if (!this.holds(host)) return null;
-    const commands = this.#holder.commandsOf(host)!;
-    const answer = await run(commands, request);
+    const commands = this.#holder.hostCommands(host)!;
+    const answer = await runCommand(commands, request);
     const hasFailed = !answer.ok || 'error' in answer;
-    return hasFailed && this.#holder.commandsOf(host) !== commands ? null : answer;
+    return hasFailed && this.#holder.hostCommands(host) !== commands ? null : answer;
   }
 
   #renewed(roster: Roster, wasCutOff: boolean): void {
-    this.#asker.learn(roster);
-    this.#holder.follow(roster, wasCutOff);
+    this.#asker.updateRoster(roster);
+    this.#holder.applyRoster(roster, wasCutOff);
     const problems = this.#problems();
-    for (const problem of problems) if (!this.#warned.includes(kindOf(problem))) this.report('warn', problem);
-    this.#warned = problems.map(kindOf);
+    for (const problem of problems) if (!this.#warned.includes(withoutNumbers(problem))) this.report('warn', problem);
+    this.#warned = problems.map(withoutNumbers);
     for (const listener of this.#listeners)
       try {
         listener(roster);
       } catch (error) {
-        this.report('error', messageOf(error));
+        this.report('error', errorMessage(error));
       }
   }
 
@@ -309,7 +309,7 @@ export class Node implements ClusterNode {
 }
 
 /** The roster row of a node that offers no hosts yet. */
-export function entryOf(
+export function initialNodeEntry(
   parts: Pick<NodeParts, 'name' | 'session' | 'home' | 'labels' | 'fleet' | 'messenger' | 'spiffeId'>,
 ): NodeEntry {
   const { name, session, home, labels, fleet, messenger, spiffeId } = parts;
@@ -331,16 +331,16 @@ export function entryOf(
   };
 }
 
-async function run(commands: HostCommands, request: ControlRequest): Promise<ControlAnswer> {
+async function runCommand(commands: HostCommands, request: ControlRequest): Promise<ControlAnswer> {
   if (!Object.hasOwn(commands, request.verb)) return { ok: false, detail: `unknown command ${request.verb}` };
   try {
     return await commands[request.verb]!(request);
   } catch (error) {
-    return { ok: false, detail: messageOf(error) };
+    return { ok: false, detail: errorMessage(error) };
   }
 }
 
 /** Strips the numbers from a problem's description, since they change from one renewal to the next. */
-function kindOf(problem: string): string {
+function withoutNumbers(problem: string): string {
   return problem.replaceAll(/\d+/g, '');
 }

@@ -3,7 +3,7 @@
  * plane, memory, backlog) and its partitions. Services are closed in reverse order.
  */
 import { dirname } from 'node:path';
-import { exposition } from '../../../runtime/embedded/index.ts';
+import { formatPrometheus } from '../../../runtime/embedded/index.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { postgresBacklog } from '../backlog/postgres.ts';
@@ -11,7 +11,7 @@ import { serveBacklog, type ServedBacklog } from '../backlog/serve.ts';
 import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../command-server.ts';
 import { systemClock } from '../mesh/alarm.ts';
-import { metricsOf, storeFailures } from '../monitoring.ts';
+import { renderFleetMetrics, storeFailures } from '../monitoring.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
 import { userFields } from '../users/methods.ts';
@@ -50,21 +50,21 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     onFailed: failure.resolve,
   });
   const plugins: NodePlugin[] = [];
-  const plug = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
+  const addPlugin = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
   const link = new ClusterMeshLink(node, clock, definition.retention);
   const calls = Promise.withResolvers<Partitions['calls']>();
   return {
     mesh: { link, calls: calls.promise, cluster: node, clock },
     async start(mesh) {
       void failure.promise.then(context.onFailed);
-      const regions = plug(await startRegions(node, definition, how));
-      plug(await startHistory(node, definition.retention, regions.stores));
-      const control = plug(await startControl(node));
+      const regions = addPlugin(await startRegions(node, definition, how));
+      addPlugin(await startHistory(node, definition.retention, regions.stores));
+      const control = addPlugin(await startControl(node));
       const limited = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
-      const memory = plug(await startMemory(node, limited, stopping.signal, regions.own));
+      const memory = addPlugin(await startMemory(node, limited, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
       const services = { memory, onEvent: how.onEvent, telemetry, stopping: stopping.signal, budgets: control.budgets, connect };
-      const partitions = plug(await startPartitions(node, definition, { ...services, mesh, ofFirst: MESH_LEDGER }));
+      const partitions = addPlugin(await startPartitions(node, definition, { ...services, mesh, ofFirst: MESH_LEDGER }));
       const { hosts, flow, local, log, flags, access } = partitions;
       calls.resolve(partitions.calls);
       const directory = dirname(recordPath(home, name));
@@ -81,10 +81,10 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       // The file is from before the fleet was migrated to the cluster.
       const [queued, embedded] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
       const backlog = serve(queued, () => node.holds(partitionHost(name, 0)));
-      const users = plug(startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }));
+      const users = addPlugin(startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [queued, embedded] }));
       const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
-      plug({ close: node.serve({ fleet: (request) => server.answer(request) }) });
+      addPlugin({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
       if ((await node.cipher()) !== null)
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
@@ -92,11 +92,11 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
       if (embedded.exists) await serve(embedded, () => true).start();
       await backlog.start();
-      plug(startUpkeep(node, definition.agents, partitions, stopping.signal));
+      addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
       const health = control.expose({
         metrics: async () =>
-          (await metricsOf(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +
-          exposition(node.metrics()),
+          (await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +
+          formatPrometheus(node.metrics()),
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {

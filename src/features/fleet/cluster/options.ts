@@ -48,7 +48,7 @@ export interface ClusterEvent {
   readonly detail: string;
 }
 
-const WORD = /^[A-Za-z0-9][\w./-]{0,127}$/;
+const LABEL_PATTERN = /^[A-Za-z0-9][\w./-]{0,127}$/;
 // Validation rules for the options. A rule's error would quote the value, so a URL, which may contain a password, is checked only
 // for its type here.
 export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
@@ -66,7 +66,7 @@ export const CLUSTER_RULES: OptionRules<ClusterOptions> = {
       typeof value === 'object' &&
       value !== null &&
       !Array.isArray(value) &&
-      Object.entries(value).every((pair) => pair.every((one) => typeof one === 'string' && WORD.test(one))),
+      Object.entries(value).every((pair) => pair.every((one) => typeof one === 'string' && LABEL_PATTERN.test(one))),
   ),
   leaseMs: is.integer(500, 600_000),
   partitions: is.integer(1, 256),

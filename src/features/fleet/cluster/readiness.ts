@@ -3,9 +3,9 @@
  * one out of service.
  */
 import type { Alert } from '../../../core/governance/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Readiness } from '../health.ts';
-import { haltsOf, storeFailures } from '../monitoring.ts';
+import { describeActiveHalts, storeFailures } from '../monitoring.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { Node } from './node.ts';
 
@@ -14,11 +14,11 @@ export function nodeReadiness(node: Node, alerts: readonly Alert[]): Readiness {
     const reasons = [
       ...node.notReady(),
       ...new Set(storeFailures(alerts)),
-      ...haltsOf(node.home, fleetHaltScopes(node.fleet.name)),
+      ...describeActiveHalts(node.home, fleetHaltScopes(node.fleet.name)),
     ];
     if (reasons.length > 0) return { status: 'not-ready', reasons };
   } catch (error) {
-    return { status: 'not-ready', reasons: [messageOf(error)] };
+    return { status: 'not-ready', reasons: [errorMessage(error)] };
   }
   const reasons = [...node.degraded(), ...new Set(alerts.map(({ rule, detail }) => `${rule}: ${detail}`))];
   return { status: reasons.length > 0 ? 'degraded' : 'ready', reasons };

@@ -6,7 +6,7 @@
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts';
 
-const DEAD_KEPT = "interval '1 hour'";
+const DEAD_NODE_RETENTION = "interval '1 hour'";
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
@@ -21,7 +21,7 @@ export interface Roster extends ClusterView {
 }
 
 /** The state in which the previous owner left a host. */
-export type Inheritance = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
+export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'>;
 
 interface RosterRow {
   readonly now: number;
@@ -32,9 +32,9 @@ interface RosterRow {
 export async function readRoster(database: Queryable, fleet: string): Promise<Roster> {
   const [askedAt, before] = [performance.now(), Date.now()];
   const [row] = (await database.query<RosterRow>(
-    `SELECT ${millis('clock_timestamp()')} AS now,
+    `SELECT ${epochMillisSql('clock_timestamp()')} AS now,
        (SELECT json_agg(n ORDER BY name COLLATE "C") FROM (
-          SELECT name, session, ${millis('started_at')} AS started, ${millis('expires_at')} AS expires, info
+          SELECT name, session, ${epochMillisSql('started_at')} AS started, ${epochMillisSql('expires_at')} AS expires, info
           FROM skein.cluster_node WHERE fleet = $1) n) AS nodes,
        (SELECT json_agg(l ORDER BY length(host), host COLLATE "C") FROM (
           SELECT host, session FROM skein.cluster_lease WHERE fleet = $1) l) AS leases`,
@@ -82,7 +82,7 @@ export async function removeNode(database: Queryable, fleet: string, session: st
 }
 
 export async function forgetDeadNodes(database: Queryable, fleet: string): Promise<void> {
-  await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_KEPT}`, [fleet]);
+  await database.query(`DELETE FROM skein.cluster_node WHERE fleet = $1 AND expires_at < now() - ${DEAD_NODE_RETENTION}`, [fleet]);
 }
 
 /** The host leases of one session. */
@@ -101,11 +101,11 @@ export class Leases {
   }
 
   /** Takes the lease of a host. Returns null if another live node has it. */
-  async acquire(host: string): Promise<Inheritance | null> {
-    const [row] = await this.#database.query<Inheritance>(
+  async acquire(host: string): Promise<PreviousOwnerState | null> {
+    const [row] = await this.#database.query<PreviousOwnerState>(
       `WITH old AS (SELECT * FROM skein.cluster_lease WHERE fleet = $1 AND host = $3 FOR UPDATE)
        UPDATE skein.cluster_lease l SET session = $2, isolating = false FROM old
-       WHERE l.fleet = $1 AND l.host = $3 AND (old.session = $2 OR NOT ${isAlive('old.session')})
+       WHERE l.fleet = $1 AND l.host = $3 AND (old.session = $2 OR NOT ${isAliveSql('old.session')})
        RETURNING coalesce(old.session <> $2, false) AS "wasAbandoned", old.isolating AND old.session <> $2 AS "wasIsolating"`,
       [...this.#key, host],
     );
@@ -117,7 +117,7 @@ export class Leases {
    * transaction ends.
    */
   async isHeld(transaction: Queryable, host: string): Promise<boolean> {
-    const held = `SELECT 1 FROM skein.cluster_lease WHERE fleet = $1 AND session = $2 AND host = $3 AND ${isAlive('$2')} FOR SHARE`;
+    const held = `SELECT 1 FROM skein.cluster_lease WHERE fleet = $1 AND session = $2 AND host = $3 AND ${isAliveSql('$2')} FOR SHARE`;
     return (await transaction.query(held, [...this.#key, host])).length === 1;
   }
 
@@ -133,10 +133,10 @@ export class Leases {
   }
 }
 
-function isAlive(session: string): string {
+function isAliveSql(session: string): string {
   return `EXISTS (SELECT 1 FROM skein.cluster_node n WHERE n.fleet = $1 AND n.session = ${session} AND n.expires_at > clock_timestamp())`;
 }
 
-function millis(time: string): string {
+function epochMillisSql(time: string): string {
   return `floor(extract(epoch FROM ${time}) * 1000)::float8`;
 }

@@ -8,8 +8,8 @@ import type { Database, Queryable } from '../../../runtime/postgres/index.ts';
 import { migrateCluster } from './tables.ts';
 import type { FleetSettings } from './types.ts';
 
-const PARTITIONS = 12;
-const LEASE_MS = 10_000;
+const DEFAULT_PARTITIONS = 12;
+const DEFAULT_LEASE_MS = 10_000;
 const COLUMNS = 'name, id, partitions, lease_ms AS "leaseMs"';
 
 export interface WantedSettings {
@@ -21,17 +21,17 @@ export interface WantedSettings {
  * Creates the fleet if it is new, and returns its settings. The lease period can change only while no node is up, and the number
  * of partitions never.
  */
-export async function settleFleet(database: Database, name: string, wanted: WantedSettings = {}): Promise<FleetSettings> {
+export async function ensureFleetSettings(database: Database, name: string, wanted: WantedSettings = {}): Promise<FleetSettings> {
   await migrateCluster(database);
   return database.transaction(async (transaction) => {
     // The update changes nothing; it locks and returns the row that exists.
     const [stored] = (await transaction.query<FleetSettings>(
       `INSERT INTO skein.cluster_fleet (name, id, partitions, lease_ms) VALUES ($1, $2, $3, $4)
        ON CONFLICT (name) DO UPDATE SET name = excluded.name RETURNING ${COLUMNS}`,
-      [name, randomUUID(), wanted.partitions ?? PARTITIONS, wanted.leaseMs ?? LEASE_MS],
+      [name, randomUUID(), wanted.partitions ?? DEFAULT_PARTITIONS, wanted.leaseMs ?? DEFAULT_LEASE_MS],
     )) as [FleetSettings];
     const live = 'SELECT 1 FROM skein.cluster_node WHERE fleet = $1 AND expires_at > clock_timestamp()';
-    const problem = disagreement(stored, wanted, (await transaction.query(live, [name])).length > 0);
+    const problem = describeSettingsConflict(stored, wanted, (await transaction.query(live, [name])).length > 0);
     if (problem !== null) throw new SkeinError('settings-differ', problem);
     const { leaseMs = stored.leaseMs } = wanted;
     await transaction.query('UPDATE skein.cluster_fleet SET lease_ms = $2 WHERE name = $1', [name, leaseMs]);
@@ -40,7 +40,7 @@ export async function settleFleet(database: Database, name: string, wanted: Want
 }
 
 /** Describes how the requested settings conflict with the stored ones, or returns null if they do not. */
-export function disagreement(stored: FleetSettings, { partitions, leaseMs }: WantedSettings, hasNodes: boolean): string | null {
+export function describeSettingsConflict(stored: FleetSettings, { partitions, leaseMs }: WantedSettings, hasNodes: boolean): string | null {
   if (partitions !== undefined && partitions !== stored.partitions)
     return `the fleet ${stored.name} was created with ${stored.partitions} partitions, not ${partitions}, and their number is fixed: leave out --partitions`;
   if (leaseMs !== undefined && leaseMs !== stored.leaseMs && hasNodes)

@@ -4,7 +4,7 @@
  */
 import { type Database, migrate } from '../../../runtime/postgres/index.ts';
 
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.cluster_fleet (
     name text PRIMARY KEY, id text NOT NULL, partitions integer NOT NULL, lease_ms integer NOT NULL,
     created_at timestamptz NOT NULL DEFAULT now()
@@ -26,5 +26,5 @@ const STEPS = [
 ];
 
 export function migrateCluster(database: Database): Promise<void> {
-  return migrate(database, 'cluster', STEPS);
+  return migrate(database, 'cluster', MIGRATIONS);
 }

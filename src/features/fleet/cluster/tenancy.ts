@@ -3,12 +3,12 @@
  * host, and closes it again. The caller releases the lease afterwards.
  */
 import { setMaxListeners } from 'node:events';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
-import { type Database, despiteOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
+import { type Database, retryDuringOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
 import { unlessAborted } from '../abort.ts';
-import type { Inheritance, Leases } from './roster.ts';
+import type { PreviousOwnerState, Leases } from './roster.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
 
 /**
@@ -19,7 +19,7 @@ import type { HeldHost, HostLease, LeasedHost } from './types.ts';
  * - `refused`: the host could not be opened.
  * - `failed`: the host stopped by itself.
  */
-export type Ending =
+export type TenancyEnding =
   | { readonly kind: 'missed' | 'lost' | 'released' }
   | { readonly kind: 'refused' | 'failed'; readonly error: unknown };
 
@@ -39,7 +39,7 @@ export class Tenancy {
   /** Resolves when the host is open, or the tenancy has ended. */
   readonly opened: Promise<unknown>;
   /** Resolves when the host is closed. The lease is not released yet. */
-  readonly ended: Promise<Ending>;
+  readonly ended: Promise<TenancyEnding>;
   /** `performance.now()` after the lease was acquired. */
   acquiredAt: number = Infinity;
   /** The number of handlers that a drain had to abort. */
@@ -47,7 +47,7 @@ export class Tenancy {
   readonly #host: LeasedHost;
   readonly #options: TenancyOptions;
   readonly #lost = new AbortController();
-  readonly #ending = Promise.withResolvers<Ending>();
+  readonly #ending = Promise.withResolvers<TenancyEnding>();
   readonly #opening = Promise.withResolvers<HeldHost | null>();
   #commands: HostCommands | null = null;
   #isOpen = false;
@@ -81,12 +81,12 @@ export class Tenancy {
   }
 
   /** Ends the tenancy immediately. Commits that were not sent yet fail, so no more work starts. */
-  lose(ending: Ending = { kind: 'lost' }): void {
+  lose(ending: TenancyEnding = { kind: 'lost' }): void {
     this.#ending.resolve(ending);
     this.#lost.abort();
   }
 
-  async #run(): Promise<Ending> {
+  async #run(): Promise<TenancyEnding> {
     const { name } = this.#host;
     let held: HeldHost | null = null;
     try {
@@ -99,20 +99,20 @@ export class Tenancy {
       this.#opening.resolve(held);
       return await this.#ending.promise;
     } catch (error) {
-      return this.#lost.signal.aborted || isPassing(error) ? { kind: 'missed' } : { kind: 'refused', error };
+      return this.#lost.signal.aborted || isTransient(error) ? { kind: 'missed' } : { kind: 'refused', error };
     } finally {
       this.#opening.resolve(null);
       this.#isOpen = false;
-      await held?.close().catch((error: unknown) => this.#options.onNotice(`closing ${name} failed: ${messageOf(error)}`));
+      await held?.close().catch((error: unknown) => this.#options.onNotice(`closing ${name} failed: ${errorMessage(error)}`));
       this.#lost.abort();
     }
   }
 
-  #lease(inheritance: Inheritance): HostLease {
+  #lease(previousOwner: PreviousOwnerState): HostLease {
     const options = this.#options;
     const { database, fleet, leases } = options;
     const [{ name }, lost] = [this.#host, this.#lost.signal];
-    const mark = (isIsolating: boolean): Promise<void> => despiteOutage(() => leases.setIsolating(name, isIsolating), lost);
+    const mark = (isIsolating: boolean): Promise<void> => retryDuringOutage(() => leases.setIsolating(name, isIsolating), lost);
     return {
       backend: {
         ...postgresBackend({
@@ -128,7 +128,7 @@ export class Tenancy {
         },
       },
       lost,
-      ...inheritance,
+      ...previousOwner,
       isHeld: () => {
         if (!options.hasLease()) this.lose();
         return !lost.aborted;
@@ -148,7 +148,7 @@ export class Tenancy {
   }
 }
 
-function isPassing(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   const { code, cause } = (error ?? {}) as { readonly code?: unknown; readonly cause?: unknown };
-  return code === 'busy' || (cause !== undefined && isPassing(cause));
+  return code === 'busy' || (cause !== undefined && isTransient(cause));
 }

@@ -3,14 +3,14 @@
  * node, such as the files of work that has moved to another node.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import type { NodeUpkeep } from '../../flow/meter.ts';
 import { unlessAborted } from '../abort.ts';
 import type { Partitions } from '../partition/start.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
-const EVERY_LEASES = 3;
+const INTERVAL_LEASE_PERIODS = 3;
 
 export function startUpkeep(
   node: ClusterNode,
@@ -29,10 +29,10 @@ export function startUpkeep(
       send: (contract, data, key) => unlessAborted(partitions.flow.send(contract, data, key), signal),
     };
     for (let reported: string | null = null; !signal.aborted;) {
-      const problem = await tidyNode(upkeep).then(() => null, messageOf);
+      const problem = await tidyNode(upkeep).then(() => null, errorMessage);
       if (problem !== null && problem !== reported && !signal.aborted) node.report('warn', `the agent ${plan.name}: ${problem}`);
       reported = problem;
-      await sleep(EVERY_LEASES * node.fleet.leaseMs, undefined, { signal }).catch(() => {});
+      await sleep(INTERVAL_LEASE_PERIODS * node.fleet.leaseMs, undefined, { signal }).catch(() => {});
     }
   });
   return {

@@ -3,7 +3,7 @@
  * databases.
  */
 import { dirname } from 'node:path';
-import { ClosedError, messageOf } from '../../../core/kernel/index.ts';
+import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { askOwnNode, finishErasures, type ServedUsers, userFields, userMethods } from '../users/methods.ts';
 import { type NodeData, noteErasures, readErasures } from '../users/node-data.ts';
@@ -15,7 +15,7 @@ import { completeErasures } from '../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../users/jobs.ts';
 import { recordPath } from './home.ts';
 
-const NODE_MS = 120_000;
+const NODE_TIMEOUT_MS = 120_000;
 
 export function startUsers(
   node: ClusterNode,
@@ -28,16 +28,16 @@ export function startUsers(
   const jobs = new Jobs();
   const askNode = (name: string, task: NodeTask): Promise<unknown> =>
     runJob(async (job) => {
-      const answer = await node.ask({ node: name }, { verb: 'user', task, ...job }, { timeoutMs: NODE_MS });
+      const answer = await node.ask({ node: name }, { verb: 'user', task, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
       if (!answer.ok) throw new Error(answer.detail);
       return answer['slice'];
     });
-  const isDown = (): Promise<never> => Promise.reject(new Error('it is down, and erases its own files when it next starts'));
+  const rejectAsDown = (): Promise<never> => Promise.reject(new Error('it is down, and erases its own files when it next starts'));
   const holders = async (): Promise<Holders> => ({
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({
       name: `the node ${name}`,
-      ask: state === 'dead' ? isDown : (task) => askNode(name, task),
+      ask: state === 'dead' ? rejectAsDown : (task) => askNode(name, task),
     })),
     backlogs,
     fields: userFields(definition),
@@ -63,10 +63,10 @@ export function startUsers(
       try {
         const known = new Set(readErasures(directory).map(({ at, user }) => at + user));
         const missed = (await completeErasures(partitions())).filter(({ at, user }) => !known.has(at + user));
-        if (missed.length > 0) new PolicyFiles(home).expireDecisions(Math.max(...missed.map(({ at }) => at)) + NODE_MS);
+        if (missed.length > 0) new PolicyFiles(home).expireDecisions(Math.max(...missed.map(({ at }) => at)) + NODE_TIMEOUT_MS);
         noteErasures(directory, missed);
       } catch (error) {
-        if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${messageOf(error)}`);
+        if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
         return;
       }
       await finishErasures(directory, holders, warn);

@@ -1,9 +1,9 @@
 /** The actor that stores how far each named subscription has consumed a fleet's output log. */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
-export const CURSOR_ROOM = 'subscriptions';
+export const CURSOR_ACTOR = 'subscriptions';
 const CURSORS_MAX = 1_024; // bounded, because every cursor is loaded when the fleet opens
 
 /**
@@ -26,8 +26,8 @@ export const MoveCursor: Contract<CursorMove> = defineContract(
 );
 
 /** Answers a query for a subscription's name with its cursor, or null. */
-export class CursorRoom implements Room<RoomInput, string, number | null> {
-  readonly name: string = CURSOR_ROOM;
+export class CursorActor implements Actor<ActorInput, string, number | null> {
+  readonly name: string = CURSOR_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [MoveCursor];
   readonly #cursors = new Map<string, number>();
@@ -36,7 +36,7 @@ export class CursorRoom implements Room<RoomInput, string, number | null> {
     for (const { key, value } of records) this.#cursors.set(key, value as number);
   }
 
-  handle(input: RoomInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, _context: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { name, after, how } = input.envelope.data as CursorMove;
     const before = this.#cursors.get(name);

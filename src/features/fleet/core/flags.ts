@@ -1,9 +1,9 @@
 /** The actor that stores the feature flags that were set, and records each change in the ledger. */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
-export const FLAG_ROOM = 'flags';
+export const FLAG_ACTOR = 'flags';
 export const FLAG_TABLE = 'flag';
 
 /** A value that replaces the default of a flag. */
@@ -36,8 +36,8 @@ export const ChangeFlag: Contract<FlagChange> = defineContract(
 );
 
 /** Answers any query with all settings, as pairs of a name and a setting. */
-export class FlagRoom implements Room<RoomInput, unknown, readonly (readonly [string, FlagSetting])[]> {
-  readonly name: string = FLAG_ROOM;
+export class FlagActor implements Actor<ActorInput, unknown, readonly (readonly [string, FlagSetting])[]> {
+  readonly name: string = FLAG_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [ChangeFlag];
   readonly #settings = new Map<string, FlagSetting>();
@@ -46,7 +46,7 @@ export class FlagRoom implements Room<RoomInput, unknown, readonly (readonly [st
     for (const { key, value } of records) this.#settings.set(key, value as FlagSetting);
   }
 
-  handle(input: RoomInput, { now }: Context, out: Effects): void {
+  handle(input: ActorInput, { now }: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { flag, value, percent, by, reason } = input.envelope.data as FlagChange;
     const before = this.#settings.get(flag);

@@ -4,11 +4,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
-import { checkOptions, is, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
+import { checkOptions, is, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { applyAnswer, excerpt, external, type ExternalHandler, metadataOf, outputsOf, resultOf } from './answer.ts';
-import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';
+import { applyAnswer, excerpt, external, type ExternalHandler, attemptMetadata, declaredOutputs, expectedResultSchema } from './answer.ts';
+import { ENDPOINT_RULES, type EndpointOptions, responseError, buildRequestHeaders, describeUrl, request, parseEndpointUrl } from './endpoint.ts';
 
 const POLL_MS = { first: 50, max: 2000 } as const;
 const CANCEL_MS = 2000;
@@ -43,18 +43,18 @@ type Sent = Content | { readonly taskId: string };
  */
 export function a2a<T = unknown>(url: string | URL, options: A2aOptions<T> = {}): ExternalHandler {
   checkOptions<A2aOptions<T>>('a2a', options, { ...ENDPOINT_RULES, text: is.function });
-  const base = urlOf('a2a', url);
-  const who = `the A2A agent at ${nameOf(base)}`;
+  const base = parseEndpointUrl('a2a', url);
+  const label = `the A2A agent at ${describeUrl(base)}`;
   return external(async (data, ctx) => {
     const sdk = await loadSdk();
-    const client = await connect(sdk, base, await headersOf(ctx, options), ctx.signal);
+    const client = await connect(sdk, base, await buildRequestHeaders(ctx, options), ctx.signal);
     const prompt = options.text === undefined ? data : options.text(data as T);
-    const remote = new RemoteAgent(sdk, client, who, ctx);
+    const remote = new RemoteAgent(sdk, client, label, ctx);
     let content: Content | null = null;
     // A task that an earlier attempt cancelled, or that the server has forgotten, is sent again.
     // oxlint-disable-next-line no-await-in-loop -- each round depends on the previous one
     for (let round = 0; content === null; round++) content = await remote.ask(prompt, round);
-    return applyAnswer(who, answerOf(content, ctx), ctx);
+    return applyAnswer(label, interpretAnswer(content, ctx), ctx);
   });
 }
 
@@ -64,13 +64,13 @@ const cancelling = new WeakMap<AgentContext['runtime'], Set<Promise<unknown>>>()
 class RemoteAgent {
   readonly #sdk: Sdk;
   readonly #client: Client;
-  readonly #who: string;
+  readonly #label: string;
   readonly #ctx: AgentContext;
 
-  constructor(sdk: Sdk, client: Client, who: string, ctx: AgentContext) {
+  constructor(sdk: Sdk, client: Client, label: string, ctx: AgentContext) {
     this.#sdk = sdk;
     this.#client = client;
-    this.#who = who;
+    this.#label = label;
     this.#ctx = ctx;
     if (cancelling.has(ctx.runtime)) return;
     const pending = new Set<Promise<unknown>>();
@@ -87,7 +87,7 @@ class RemoteAgent {
     let fresh: Task | null = null;
     const sent = await this.#ctx.step('a2a', async (): Promise<Sent> => {
       const reply = await this.#send(prompt, round);
-      if ('messageId' in reply) return contentOf(reply.parts);
+      if ('messageId' in reply) return extractContent(reply.parts);
       fresh = reply;
       return { taskId: reply.id };
     });
@@ -110,7 +110,7 @@ class RemoteAgent {
   }
 
   async #send(prompt: unknown, round: number): Promise<Message | Task> {
-    const metadata = metadataOf(this.#ctx);
+    const metadata = attemptMetadata(this.#ctx);
     const message = {
       messageId: sha256Hex(`${metadata.idempotencyKey}/${round}`).slice(0, 32),
       role: 'ROLE_USER',
@@ -123,7 +123,7 @@ class RemoteAgent {
     } catch (error) {
       if (error instanceof NonRetryableError) throw error;
       const isFinal = error instanceof Error && FINAL_ERRORS.test(error.name);
-      throw new (isFinal ? NonRetryableError : Error)(`${this.#who} did not accept the message: ${excerpt(messageOf(error))}`);
+      throw new (isFinal ? NonRetryableError : Error)(`${this.#label} did not accept the message: ${excerpt(errorMessage(error))}`);
     }
   }
 
@@ -140,15 +140,15 @@ class RemoteAgent {
     for (let ms: number = POLL_MS.first; isRunning(task); ms = Math.min(POLL_MS.max, ms * 1.5))
       // oxlint-disable-next-line no-await-in-loop -- polling
       task = await sleep(ms, undefined, { signal }).then(() => this.#read(id));
-    if (task === null) throw new Error(`${this.#who} no longer knows its task ${id}`);
-    const said = task.status?.message?.parts ?? [];
+    if (task === null) throw new Error(`${this.#label} no longer knows its task ${id}`);
+    const statusParts = task.status?.message?.parts ?? [];
     if (task.status?.state === TaskState.TASK_STATE_COMPLETED) {
       const parts = task.artifacts.flatMap((artifact) => artifact.parts);
-      return contentOf(parts.length > 0 ? parts : said);
+      return extractContent(parts.length > 0 ? parts : statusParts);
     }
     const state = taskStateToJSON(task.status?.state ?? TaskState.TASK_STATE_UNSPECIFIED);
-    const { text } = contentOf(said);
-    throw new NonRetryableError(`task ${id} of ${this.#who} ended as ${state}${text === '' ? '' : `: ${excerpt(text)}`}`);
+    const { text } = extractContent(statusParts);
+    throw new NonRetryableError(`task ${id} of ${this.#label} ended as ${state}${text === '' ? '' : `: ${excerpt(text)}`}`);
   }
 
   async #read(id: string): Promise<Task | null> {
@@ -182,7 +182,7 @@ function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal):
     const { response, body } = answered;
     // Pass these on, because the SDK parses a call's error from the body. The REST transport answers 404 for an unknown task.
     const isProtocolError = init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
-    if (!response.ok && !isProtocolError) throw await failureOf(url, answered, signal);
+    if (!response.ok && !isProtocolError) throw await responseError(url, answered, signal);
     return new Response(body.length === 0 ? null : new Uint8Array(body), { status: response.status, headers: response.headers });
   };
   const options = { fetchImpl, legacyCompat: { enabled: true } };
@@ -194,7 +194,7 @@ function connect(sdk: Sdk, base: URL, own: Headers, attemptSignal: AbortSignal):
   return factory.createFromUrl(base.href, card);
 }
 
-function contentOf(parts: readonly Part[]): Content {
+function extractContent(parts: readonly Part[]): Content {
   const text = parts.flatMap(({ content }) => (content?.$case === 'text' ? [content.value] : [])).join('');
   const data = parts.flatMap(({ content }): unknown[] => (content?.$case === 'data' ? [content.value] : [])).at(-1);
   return data === undefined ? { text } : { data, text };
@@ -203,15 +203,15 @@ function contentOf(parts: readonly Part[]): Content {
 /**
  * Picks the answer from a reply. Text is interpreted as JSON, as a string or as `{ text }`, whichever the contract accepts first.
  */
-function answerOf({ data, text }: Content, ctx: AgentContext): unknown {
+function interpretAnswer({ data, text }: Content, ctx: AgentContext): unknown {
   if (data !== undefined || text === '') return data;
-  const readings: unknown[] = [text, { text }];
+  const candidates: unknown[] = [text, { text }];
   try {
-    readings.unshift(JSON.parse(text));
+    candidates.unshift(JSON.parse(text));
   } catch {
     // it is plain text
   }
-  const outputs = outputsOf(ctx);
-  const expected = resultOf(ctx) ?? (outputs.length === 1 ? outputs[0]! : null);
-  return readings.find((reading) => expected?.check(reading)) ?? readings[0];
+  const outputs = declaredOutputs(ctx);
+  const expected = expectedResultSchema(ctx) ?? (outputs.length === 1 ? outputs[0]! : null);
+  return candidates.find((candidate) => expected?.check(candidate)) ?? candidates[0];
 }

@@ -6,11 +6,11 @@ import {
   describeValue,
   InvalidDataError,
   InvalidOptionError,
-  messageOf,
+  errorMessage,
   PayloadTooLargeError,
 } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
-import { type TraceContext, traceOf } from '../../../core/ports/trace-context.ts';
+import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { Contract, Validator } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
@@ -37,7 +37,7 @@ export interface Metadata extends TraceContext {
   readonly attempt: number;
 }
 
-export function metadataOf({ runtime, message, idempotencyKey, attempt }: AgentContext): Metadata {
+export function attemptMetadata({ runtime, message, idempotencyKey, attempt }: AgentContext): Metadata {
   return {
     agent: runtime.name,
     contract: message.type,
@@ -52,32 +52,32 @@ export function metadataOf({ runtime, message, idempotencyKey, attempt }: AgentC
 /** The parent for the other program's spans. A process that does not trace passes on the context of the message. */
 export function traceFor(message: AgentContext['message']): TraceContext {
   const active = activeTrace();
-  return active.traceparent === undefined ? traceOf(message) : active;
+  return active.traceparent === undefined ? pickTraceContext(message) : active;
 }
 
 /** The schema of the result that the caller of this message expects, if there is one. */
-export function resultOf({ runtime, message }: AgentContext): Validator | null {
+export function expectedResultSchema({ runtime, message }: AgentContext): Validator | null {
   return runtime.offers.find(({ type }) => type === message.type)?.result ?? null;
 }
 
 /** The outputs that the agent declares, without those that its fleet adds for itself. */
-export function outputsOf({ runtime }: AgentContext): readonly Contract[] {
+export function declaredOutputs({ runtime }: AgentContext): readonly Contract[] {
   return runtime.outputs.filter(({ domain }) => domain !== 'skein');
 }
 
 /** Whether anything uses the answer to this message. If not, it need not be JSON. */
 export function expectsAnswer(ctx: AgentContext): boolean {
-  return resultOf(ctx) !== null || outputsOf(ctx).length > 0;
+  return expectedResultSchema(ctx) !== null || declaredOutputs(ctx).length > 0;
 }
 
-/** Parses an answer as JSON. Blank output means no answer. `who` names the other program in errors. */
-export function parseAnswer(who: string, bytes: Uint8Array): unknown {
+/** Parses an answer as JSON. Blank output means no answer. `label` names the other program in errors. */
+export function parseAnswer(label: string, bytes: Uint8Array): unknown {
   let text = '';
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
     return text.trim() === '' ? undefined : JSON.parse(text);
   } catch (error) {
-    throw new NonRetryableError(`${who} did not answer with JSON (${messageOf(error)}): ${excerpt(text)}`);
+    throw new NonRetryableError(`${label} did not answer with JSON (${errorMessage(error)}): ${excerpt(text)}`);
   }
 }
 
@@ -85,48 +85,48 @@ export function parseAnswer(who: string, bytes: Uint8Array): unknown {
  * Applies the program's answer. For an offered contract, the answer is returned as the result. Otherwise it is emitted: as the
  * agent's only output or, if the agent has several, as one or more `{ contract, data }` objects.
  */
-export function applyAnswer(who: string, answer: unknown, ctx: AgentContext): unknown {
-  if (resultOf(ctx) !== null) return checkResult(who, answer, ctx);
-  const outputs = outputsOf(ctx);
+export function applyAnswer(label: string, answer: unknown, ctx: AgentContext): unknown {
+  if (expectedResultSchema(ctx) !== null) return checkResult(label, answer, ctx);
+  const outputs = declaredOutputs(ctx);
   if (answer === undefined || answer === null || outputs.length === 0) return undefined;
   const messages = outputs.length === 1 ? [{ contract: outputs[0]!.type, data: answer }] : [answer].flat();
   for (const one of messages) {
     const { contract, data } = (one ?? {}) as { readonly contract?: unknown; readonly data?: unknown };
-    emitFor(who, contract, data, ctx);
+    emitOutput(label, contract, data, ctx);
   }
   return undefined;
 }
 
-export function checkResult(who: string, result: unknown, ctx: AgentContext): unknown {
-  const expected = resultOf(ctx);
+export function checkResult(label: string, result: unknown, ctx: AgentContext): unknown {
+  const expected = expectedResultSchema(ctx);
   if (expected === null) return result;
-  if (result === undefined) throw new NonRetryableError(`${who} gave no result for ${ctx.message.type}`);
-  finalIfInvalid(() => expected.parse(result, `the result of ${who}`));
+  if (result === undefined) throw new NonRetryableError(`${label} gave no result for ${ctx.message.type}`);
+  withNonRetryableValidation(() => expected.parse(result, `the result of ${label}`));
   return result;
 }
 
-export function emitFor(who: string, type: unknown, data: unknown, ctx: AgentContext): void {
-  const contract = contractAmong(outputsOf(ctx), type, `${who} emitted`, `the outputs of ${ctx.runtime.name}`);
-  finalIfInvalid(() => ctx.emit(contract, data));
+export function emitOutput(label: string, type: unknown, data: unknown, ctx: AgentContext): void {
+  const contract = requireContract(declaredOutputs(ctx), type, `${label} emitted`, `the outputs of ${ctx.runtime.name}`);
+  withNonRetryableValidation(() => ctx.emit(contract, data));
 }
 
-export function contractAmong(contracts: readonly Contract[], type: unknown, did: string, list: string): Contract {
+export function requireContract(contracts: readonly Contract[], type: unknown, action: string, list: string): Contract {
   const contract = contracts.find((one) => one.type === type);
   if (contract !== undefined) return contract;
   const known = contracts.map((one) => one.type).join(', ') || 'none';
-  throw new NonRetryableError(`${did} a message whose "contract" is ${describeValue(type)}, which is not in ${list} (${known})`);
+  throw new NonRetryableError(`${action} a message whose "contract" is ${describeValue(type)}, which is not in ${list} (${known})`);
 }
 
 /**
  * Runs `act`, and makes a validation error non-retryable. Another attempt would repeat the program's side effects only to get the
  * same invalid answer.
  */
-export function finalIfInvalid<T>(act: () => T): T {
+export function withNonRetryableValidation<T>(act: () => T): T {
   try {
     return act();
   } catch (error) {
     const isInvalid = [InvalidDataError, InvalidOptionError, PayloadTooLargeError].some((kind) => error instanceof kind);
-    throw isInvalid ? new NonRetryableError(messageOf(error), { cause: error }) : error;
+    throw isInvalid ? new NonRetryableError(errorMessage(error), { cause: error }) : error;
   }
 }
 

@@ -1,8 +1,8 @@
 /** A handler that runs an external program once for each message. */
 import { checkOptions, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
-import { applyAnswer, expectsAnswer, external, type ExternalHandler, metadataOf, parseAnswer } from './answer.ts';
-import { PROGRAM_RULES, type ProgramOptions, specOf, startProgram } from './programs.ts';
+import { applyAnswer, expectsAnswer, external, type ExternalHandler, attemptMetadata, parseAnswer } from './answer.ts';
+import { PROGRAM_RULES, type ProgramOptions, toProgramSpec, startProgram } from './programs.ts';
 
 const EX_DATAERR = 65; // "input data was incorrect" in sysexits.h
 
@@ -20,11 +20,11 @@ export type CommandOptions = ProgramOptions;
  */
 export function command(argv: readonly string[], options: CommandOptions = {}): ExternalHandler {
   checkOptions<CommandOptions>('command', options, PROGRAM_RULES);
-  const spec = specOf('command', argv, options);
-  const who = `command ${spec.argv[0]}`;
+  const spec = toProgramSpec('command', argv, options);
+  const label = `command ${spec.argv[0]}`;
   return external(async (data, ctx) => {
     ctx.signal.throwIfAborted();
-    const { agent, contract, messageId, correlation, idempotencyKey, attempt, traceparent, tracestate } = metadataOf(ctx);
+    const { agent, contract, messageId, correlation, idempotencyKey, attempt, traceparent, tracestate } = attemptMetadata(ctx);
     const env = {
       ...spec.env,
       SKEIN_AGENT: agent,
@@ -50,9 +50,9 @@ export function command(argv: readonly string[], options: CommandOptions = {}): 
     ctx.signal.removeEventListener('abort', stop);
     ctx.signal.throwIfAborted();
     if (bytes > PAYLOAD_BYTES_MAX)
-      throw new NonRetryableError(`${who} wrote more than ${PAYLOAD_BYTES_MAX} bytes to its standard output`);
-    if (code === EX_DATAERR || isMisconfigured) throw new NonRetryableError(`${who} ${text}`);
-    if (code !== 0) throw new Error(`${who} ${text}`);
-    return expectsAnswer(ctx) ? applyAnswer(who, parseAnswer(who, Buffer.concat(chunks)), ctx) : undefined;
+      throw new NonRetryableError(`${label} wrote more than ${PAYLOAD_BYTES_MAX} bytes to its standard output`);
+    if (code === EX_DATAERR || isMisconfigured) throw new NonRetryableError(`${label} ${text}`);
+    if (code !== 0) throw new Error(`${label} ${text}`);
+    return expectsAnswer(ctx) ? applyAnswer(label, parseAnswer(label, Buffer.concat(chunks)), ctx) : undefined;
   });
 }

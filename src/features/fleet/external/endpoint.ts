@@ -7,14 +7,14 @@ import {
   checkArgument,
   InvalidOptionError,
   is,
-  messageOf,
+  errorMessage,
   type OptionRules,
   PAYLOAD_BYTES_MAX,
 } from '../../../core/kernel/index.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { excerpt, metadataOf } from './answer.ts';
+import { excerpt, attemptMetadata } from './answer.ts';
 
 /**
  * The 4xx statuses that are retried. A server answers 409 while an earlier request with the same idempotency key is still
@@ -47,7 +47,7 @@ function findInvalidHeader(headers: unknown, name: string): string | null {
     : `"${name}.${invalid[0]}" must have a valid header name and a string of one line as its value`;
 }
 
-export function urlOf(owner: string, url: string | URL): URL {
+export function parseEndpointUrl(owner: string, url: string | URL): URL {
   const parsed = typeof url === 'string' || url instanceof URL ? URL.parse(String(url)) : null;
   checkArgument(
     owner,
@@ -61,12 +61,12 @@ export function urlOf(owner: string, url: string | URL): URL {
 }
 
 /** Formats a URL for error messages, without the query, which may contain a credential. */
-export function nameOf({ origin, pathname }: URL): string {
+export function describeUrl({ origin, pathname }: URL): string {
   return origin + pathname;
 }
 
-export async function headersOf(ctx: AgentContext, { headers = {} }: EndpointOptions): Promise<Headers> {
-  const { agent, contract, messageId, correlation, idempotencyKey, attempt, ...trace } = metadataOf(ctx);
+export async function buildRequestHeaders(ctx: AgentContext, { headers = {} }: EndpointOptions): Promise<Headers> {
+  const { agent, contract, messageId, correlation, idempotencyKey, attempt, ...trace } = attemptMetadata(ctx);
   const own = typeof headers === 'function' ? await headers() : headers;
   const problem = findInvalidHeader(own, 'headers');
   if (problem !== null) throw new Error(problem);
@@ -83,13 +83,13 @@ export async function headersOf(ctx: AgentContext, { headers = {} }: EndpointOpt
   return all;
 }
 
-export interface Answered {
+export interface BufferedResponse {
   readonly response: Response;
   readonly body: Buffer;
 }
 
 /** Reads the whole response. Does not follow redirects, which would send the data and credentials elsewhere. */
-export async function request(url: URL, init: RequestInit & { readonly signal: AbortSignal }): Promise<Answered> {
+export async function request(url: URL, init: RequestInit & { readonly signal: AbortSignal }): Promise<BufferedResponse> {
   try {
     const response = await fetch(url, { ...init, redirect: 'manual' });
     const chunks: Uint8Array[] = [];
@@ -97,24 +97,24 @@ export async function request(url: URL, init: RequestInit & { readonly signal: A
     for await (const chunk of (response.body ?? []) as AsyncIterable<Uint8Array>) {
       bytes += chunk.length;
       if (bytes > PAYLOAD_BYTES_MAX)
-        throw new NonRetryableError(`${nameOf(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`);
+        throw new NonRetryableError(`${describeUrl(url)} answered with more than ${PAYLOAD_BYTES_MAX} bytes`);
       chunks.push(chunk);
     }
     return { response, body: Buffer.concat(chunks) };
   } catch (error) {
     if (init.signal.aborted || error instanceof NonRetryableError) throw error;
     const cause = (error as Error).cause as NodeJS.ErrnoException | undefined;
-    throw new Error(`the request to ${nameOf(url)} failed: ${cause?.message || cause?.code || messageOf(error)}`, {
+    throw new Error(`the request to ${describeUrl(url)} failed: ${cause?.message || cause?.code || errorMessage(error)}`, {
       cause: error,
     });
   }
 }
 
 /** The error for a response that is not 2xx. Waits for the `Retry-After` of a retryable one first. */
-export async function failureOf(url: URL, { response, body }: Answered, signal: AbortSignal): Promise<Error> {
+export async function responseError(url: URL, { response, body }: BufferedResponse, signal: AbortSignal): Promise<Error> {
   const { status, headers } = response;
-  const said = status < 400 ? 'redirects are not followed, so use the final URL' : excerpt(body.subarray(0, 4096).toString());
-  const text = `${nameOf(url)} answered ${status}${said === '' ? '' : `: ${said}`}`;
+  const detail = status < 400 ? 'redirects are not followed, so use the final URL' : excerpt(body.subarray(0, 4096).toString());
+  const text = `${describeUrl(url)} answered ${status}${detail === '' ? '' : `: ${detail}`}`;
   if (status < 500 && !RETRYABLE.has(status)) return new NonRetryableError(text);
   const waitMs = retryAfterMs(Object.fromEntries(headers));
   if (waitMs !== null) await sleep(Math.min(waitMs, RETRY_AFTER_MS_MAX), undefined, { signal });

@@ -1,7 +1,7 @@
 /** A handler that passes each message to an HTTP endpoint. */
 import { checkOptions } from '../../../core/kernel/index.ts';
 import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer } from './answer.ts';
-import { ENDPOINT_RULES, type EndpointOptions, failureOf, headersOf, nameOf, request, urlOf } from './endpoint.ts';
+import { ENDPOINT_RULES, type EndpointOptions, responseError, buildRequestHeaders, describeUrl, request, parseEndpointUrl } from './endpoint.ts';
 
 /** The options of `http`. */
 export type HttpOptions = EndpointOptions;
@@ -16,14 +16,14 @@ export type HttpOptions = EndpointOptions;
  */
 export function http(url: string | URL, options: HttpOptions = {}): ExternalHandler {
   checkOptions<HttpOptions>('http', options, ENDPOINT_RULES);
-  const target = urlOf('http', url);
-  const who = nameOf(target);
+  const target = parseEndpointUrl('http', url);
+  const label = describeUrl(target);
   return external(async (data, ctx) => {
     const { signal } = ctx;
-    const headers = await headersOf(ctx, options);
+    const headers = await buildRequestHeaders(ctx, options);
     for (const name of ['content-type', 'accept']) if (!headers.has(name)) headers.set(name, 'application/json');
     const answered = await request(target, { method: 'POST', headers, body: JSON.stringify(data), signal });
-    if (!answered.response.ok) throw await failureOf(target, answered, signal);
-    return expectsAnswer(ctx) ? applyAnswer(who, parseAnswer(who, answered.body), ctx) : undefined;
+    if (!answered.response.ok) throw await responseError(target, answered, signal);
+    return expectsAnswer(ctx) ? applyAnswer(label, parseAnswer(label, answered.body), ctx) : undefined;
   });
 }

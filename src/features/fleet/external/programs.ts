@@ -14,19 +14,19 @@ export interface ProgramOptions {
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
 
-const aWord = is.rule('a string without NUL characters', (value) => typeof value === 'string' && !value.includes('\0'));
+const anArgument = is.rule('a string without NUL characters', (value) => typeof value === 'string' && !value.includes('\0'));
 
 export const PROGRAM_RULES: OptionRules<ProgramOptions> = {
   cwd: is.rule('a path or a file URL', (value) =>
     value instanceof URL ? value.protocol === 'file:' : is.path(value, '') === null,
   ),
-  env: is.recordOf(is.optional(aWord)),
+  env: is.recordOf(is.optional(anArgument)),
 };
 
 /** Validates the arguments and copies them, so that later changes by the caller have no effect. */
-export function specOf(owner: string, argv: readonly string[], { cwd, env }: ProgramOptions): ProgramSpec {
+export function toProgramSpec(owner: string, argv: readonly string[], { cwd, env }: ProgramOptions): ProgramSpec {
   checkArgument(owner, 'argv', argv, is.rule("a list such as ['python3', 'agent.py'], which no shell interprets", Array.isArray));
-  checkArgument(owner, 'argv', argv, is.listOf(aWord, 1));
+  checkArgument(owner, 'argv', argv, is.listOf(anArgument, 1));
   checkArgument(owner, 'argv[0]', argv[0], is.text);
   return { argv: [...argv], cwd, env: { ...env } };
 }

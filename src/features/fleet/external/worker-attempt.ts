@@ -7,7 +7,7 @@ import { describeValue, NonDeterminismError } from '../../../core/kernel/index.t
 import type { Contract } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { checkResult, emitFor, finalIfInvalid, metadataOf } from './answer.ts';
+import { checkResult, emitOutput, withNonRetryableValidation, attemptMetadata } from './answer.ts';
 import {
   describeError,
   type Line,
@@ -22,10 +22,10 @@ import { WorkerSteps } from './worker-steps.ts';
 
 const REQUESTS_MAX = 10_000; // the most unanswered requests of one attempt
 /** The line types that still apply after the attempt has ended. */
-const TAKEN_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error']);
+const ACCEPTED_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error']);
 
 export class WorkerAttempt {
-  readonly #who: string;
+  readonly #label: string;
   readonly #ctx: AgentContext;
   readonly #send: Send;
   readonly #steps: WorkerSteps;
@@ -41,15 +41,15 @@ export class WorkerAttempt {
   /** Whether the worker keeps running while it has open requests. Such a worker sends `idle` once it is blocked on replies. */
   #isConcurrent = false;
   #replies = 0;
-  /** Releases the hold that keeps the attempt from being suspended; see `#hold`. */
+  /** Releases the hold that keeps the attempt from being suspended; see `#preventSuspension`. */
   #release: (() => void) | null = null;
 
-  constructor(who: string, ctx: AgentContext, calls: readonly Contract[], send: Send) {
-    this.#who = who;
+  constructor(label: string, ctx: AgentContext, calls: readonly Contract[], send: Send) {
+    this.#label = label;
     this.#ctx = ctx;
     this.#send = send;
-    this.#steps = new WorkerSteps(who, ctx, send);
-    this.#requests = requestTable(who, ctx, calls, this.#steps);
+    this.#steps = new WorkerSteps(label, ctx, send);
+    this.#requests = requestTable(label, ctx, calls, this.#steps);
   }
 
   /** Whether a step that has timed out is still running in the worker, and may yet report its cost. */
@@ -69,7 +69,7 @@ export class WorkerAttempt {
     this.#send('message', {
       protocol: PROTOCOL_VERSION,
       revision: PROTOCOL_REVISION,
-      ...metadataOf(this.#ctx),
+      ...attemptMetadata(this.#ctx),
       now,
       state,
       data,
@@ -86,9 +86,9 @@ export class WorkerAttempt {
     return this.#end.result;
   }
 
-  take(line: Line): void {
+  receive(line: Line): void {
     if (this.#end === null) this.#inbox.push(line);
-    else if (TAKEN_AFTER_END.has(line.type)) this.#guard(() => this.#apply(line));
+    else if (ACCEPTED_AFTER_END.has(line.type)) this.#guard(() => this.#apply(line));
     this.#wake?.();
   }
 
@@ -100,7 +100,7 @@ export class WorkerAttempt {
 
   #finish(end: { readonly result: unknown } | { readonly error: unknown }): void {
     this.#end ??= end;
-    for (const line of this.#inbox.splice(0)) this.take(line);
+    for (const line of this.#inbox.splice(0)) this.receive(line);
     this.#release?.();
     this.#wake?.();
   }
@@ -108,7 +108,7 @@ export class WorkerAttempt {
   /** Runs `act`, and fails the attempt if it throws, as it does for an invalid line. */
   #guard(act: () => unknown): void {
     try {
-      finalIfInvalid(act);
+      withNonRetryableValidation(act);
     } catch (error) {
       this.fail(error);
     }
@@ -118,15 +118,15 @@ export class WorkerAttempt {
   #apply(line: Line): boolean {
     const ctx = this.#ctx;
     const { type, request } = line;
-    if (type === 'done') this.#finish({ result: checkResult(this.#who, line['result'], ctx) });
+    if (type === 'done') this.#finish({ result: checkResult(this.#label, line['result'], ctx) });
     // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
-    else if (type === 'error') this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#who, line));
-    else if (type === 'emit') emitFor(this.#who, line['contract'], line['data'], ctx);
+    else if (type === 'error') this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
+    else if (type === 'emit') emitOutput(this.#label, line['contract'], line['data'], ctx);
     else if (type === 'state') ctx.setState(line['value'] ?? null);
     else if (type === 'spend') this.#spend(line);
     else if (type === 'learn') ctx.learn(line['memory'] as string);
     else if (type === 'step-done') this.#steps.end(line).outcome.resolve(line['value'] ?? null);
-    else if (type === 'step-error') this.#steps.end(line).outcome.reject(reportedError(this.#who, line));
+    else if (type === 'step-error') this.#steps.end(line).outcome.reject(reportedError(this.#label, line));
     else if (type === 'concurrent') this.#isConcurrent = true;
     else if (type === 'flush') for (const one of this.#unflushed.splice(0)) this.#answer(one);
     else if (type === 'idle') this.#noteIdle(line['replies']);
@@ -146,12 +146,12 @@ export class WorkerAttempt {
   #accept(line: Line): Promise<void> | undefined {
     const { request } = line;
     if (!this.#requests.has(line.type))
-      throw new NonRetryableError(`${this.#who} sent a line of the unknown type ${describeValue(line.type)}`);
+      throw new NonRetryableError(`${this.#label} sent a line of the unknown type ${describeValue(line.type)}`);
     if (!Number.isSafeInteger(request) || this.#unanswered.has(request))
-      throw new NonRetryableError(`${this.#who} sent "${line.type}" without an unused integer in "request"`);
+      throw new NonRetryableError(`${this.#label} sent "${line.type}" without an unused integer in "request"`);
     if (this.#unanswered.add(request).size > REQUESTS_MAX)
-      throw new NonRetryableError(`${this.#who} has more than ${REQUESTS_MAX} unanswered requests for one message`);
-    this.#hold();
+      throw new NonRetryableError(`${this.#label} has more than ${REQUESTS_MAX} unanswered requests for one message`);
+    this.#preventSuspension();
     if (line['sequential'] === true && this.#isConcurrent) this.#unflushed.push(line);
     else if (line['sequential'] === true) this.#answer(line);
     else
@@ -171,7 +171,7 @@ export class WorkerAttempt {
     const reply = (fields: object): void => {
       this.#unanswered.delete(request);
       this.#replies += 1;
-      this.#hold();
+      this.#preventSuspension();
       this.#send('reply', { request, ...fields });
     };
     this.#requests.get(line.type)!(line).then(
@@ -188,7 +188,7 @@ export class WorkerAttempt {
    * Keeps the attempt from being suspended until the worker reports `idle`. Otherwise one waiting branch of the worker would
    * suspend it while another branch's next request is still in transit.
    */
-  #hold(): void {
+  #preventSuspension(): void {
     if (this.#isConcurrent && this.#release === null && this.#end === null)
       void this.#ctx.busy(new Promise<void>((resolve) => (this.#release = resolve)));
   }

@@ -2,38 +2,38 @@
  * Tracks the callbacks (`ctx.callback`) of one attempt in an external worker process. The worker creates a callback with one
  * request, and waits for its result with another.
  */
-import { describeValue, messageOf } from '../../../core/kernel/index.ts';
+import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
 import { keepAwaited } from '../../flow/promise-graph.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { type Line, pickFields } from './worker-line.ts';
 
 export class WorkerCallbacks {
-  readonly #who: string;
+  readonly #label: string;
   readonly #ctx: AgentContext;
   /** The pending results, by callback token. */
   readonly #results = new Map<unknown, Promise<unknown>>();
 
-  constructor(who: string, ctx: AgentContext) {
-    this.#who = who;
+  constructor(label: string, ctx: AgentContext) {
+    this.#label = label;
     this.#ctx = ctx;
   }
 
   async create(line: Line): Promise<object> {
-    const made = await this.#ctx.callback(pickFields(line, 'timeoutMs'));
-    const { token } = made;
-    this.#results.set(token, keepAwaited(made.result));
+    const callback = await this.#ctx.callback(pickFields(line, 'timeoutMs'));
+    const { token } = callback;
+    this.#results.set(token, keepAwaited(callback.result));
     try {
-      return { token, url: made.url };
+      return { token, url: callback.url };
     } catch (error) {
       // No public URL is configured; the token suffices if the application serves its own route.
-      return { token, url: null, urlProblem: messageOf(error) };
+      return { token, url: null, urlProblem: errorMessage(error) };
     }
   }
 
   result({ token }: Line): Promise<unknown> {
     const result = this.#results.get(token);
     if (result !== undefined) return result;
-    throw new NonRetryableError(`${this.#who} waits for the callback ${describeValue(token)}, which this attempt has not made`);
+    throw new NonRetryableError(`${this.#label} waits for the callback ${describeValue(token)}, which this attempt has not made`);
   }
 }

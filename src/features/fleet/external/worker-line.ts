@@ -2,7 +2,7 @@
  * The JSON-lines protocol between a fleet and an external worker process: its version, the type of a line, and the conversion of
  * errors in both directions.
  */
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { excerpt } from './answer.ts';
 
@@ -21,8 +21,8 @@ export function pickFields(line: Line, ...names: readonly string[]): object {
 }
 
 /** The error that an `error` or `step-error` line reports. */
-export function reportedError(who: string, { message, retryable, errorType, retryAfterMs, stack }: Line): Error {
-  const text = typeof message === 'string' && message !== '' ? excerpt(message) : `${who} reported an error`;
+export function reportedError(label: string, { message, retryable, errorType, retryAfterMs, stack }: Line): Error {
+  const text = typeof message === 'string' && message !== '' ? excerpt(message) : `${label} reported an error`;
   return Object.assign(
     retryable === false ? new NonRetryableError(text) : new Error(text),
     typeof errorType === 'string' ? { errorType } : null,
@@ -34,5 +34,5 @@ export function reportedError(who: string, { message, retryable, errorType, retr
 /** The `error` of a reply. */
 export function describeError(error: unknown): object {
   const { name, errorType = name, reason } = Object(error) as Readonly<Record<string, unknown>>;
-  return { message: messageOf(error), code: error instanceof SkeinError ? error.code : 'error', errorType, reason };
+  return { message: errorMessage(error), code: error instanceof SkeinError ? error.code : 'error', errorType, reason };
 }

@@ -2,7 +2,7 @@
  * Manages one external worker process, which handles several messages at once over a JSON-lines protocol. It splits the output
  * into lines, routes each to its attempt, and kills the process if it violates the protocol or ignores a cancellation.
  */
-import { messageOf, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
+import { errorMessage, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
 import { NonRetryableError } from '../../flow/open.ts';
@@ -26,7 +26,7 @@ export class WorkerCrash extends Error {}
 
 export class WorkerProcess {
   readonly #spec: WorkerSpec;
-  readonly #who: string;
+  readonly #label: string;
   readonly #program: Program;
   readonly #attempts = new Map<string, WorkerAttempt>();
   /** Attempts that were cancelled and that the worker has not ended yet. */
@@ -41,7 +41,7 @@ export class WorkerProcess {
 
   constructor(spec: WorkerSpec, ctx: AgentContext) {
     this.#spec = spec;
-    this.#who = `the worker of ${ctx.runtime.name}`;
+    this.#label = `the worker of ${ctx.runtime.name}`;
     this.#program = startProgram(ctx, spec, (chunk) => this.#read(chunk));
     void this.#program.exited.then((exit) => this.#exited(exit));
   }
@@ -55,7 +55,7 @@ export class WorkerProcess {
     const send = (type: string, fields: object): void => {
       if (this.#attempts.has(id)) this.#program.write(`${JSON.stringify({ type, id, ...fields })}\n`);
     };
-    const attempt = new WorkerAttempt(this.#who, ctx, this.#spec.calls, send);
+    const attempt = new WorkerAttempt(this.#label, ctx, this.#spec.calls, send);
     const abort = (): void => attempt.fail(ctx.signal.reason);
     this.#attempts.set(id, attempt);
     this.#program.setIdle(false);
@@ -70,7 +70,7 @@ export class WorkerProcess {
       ctx.signal.removeEventListener('abort', abort);
       this.#attempts.delete(id);
       if (attempt.hasAbortedSteps) this.#lingering.set(id, attempt);
-      this.#rest();
+      this.#checkIdle();
     }
   }
 
@@ -80,12 +80,12 @@ export class WorkerProcess {
 
   #cancel(id: string, attempt: WorkerAttempt, reason: unknown): void {
     const { cancelGraceMs } = this.#spec;
-    this.#program.write(`${JSON.stringify({ type: 'cancel', id, reason: messageOf(reason) })}\n`);
+    this.#program.write(`${JSON.stringify({ type: 'cancel', id, reason: errorMessage(reason) })}\n`);
     const timer = setTimeout(() => this.#kill(`it did not end a cancelled message within ${cancelGraceMs} ms`), cancelGraceMs);
     this.#cancelled.set(id, { attempt, timer });
   }
 
-  #rest(): void {
+  #checkIdle(): void {
     if (this.#attempts.size > 0 || this.#cancelled.size > 0) return;
     if (this.#stopsWhenIdle) void this.#program.stop();
     else this.#program.setIdle(true);
@@ -110,9 +110,9 @@ export class WorkerProcess {
     if (type === 'done' || type === 'error') {
       this.#attempts.delete(id);
       clearTimeout(this.#cancelled.get(id)?.timer);
-      if (this.#cancelled.delete(id)) this.#rest();
+      if (this.#cancelled.delete(id)) this.#checkIdle();
     }
-    attempt?.take(line);
+    attempt?.receive(line);
     if (attempt?.hasAbortedSteps !== true) this.#lingering.delete(id);
   }
 
@@ -122,7 +122,7 @@ export class WorkerProcess {
   }
 
   #exited({ text, isMisconfigured }: Exit): void {
-    const message = `${this.#who} ${this.#violation === null ? text : `was stopped because ${this.#violation}`}`;
+    const message = `${this.#label} ${this.#violation === null ? text : `was stopped because ${this.#violation}`}`;
     for (const attempt of this.#attempts.values())
       attempt.fail(isMisconfigured ? new NonRetryableError(message) : new WorkerCrash(message));
     this.#attempts.clear();

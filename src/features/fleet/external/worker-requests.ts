@@ -5,7 +5,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import { keepAwaited } from '../../flow/promise-graph.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { contractAmong } from './answer.ts';
+import { requireContract } from './answer.ts';
 import { WorkerCallbacks } from './worker-callbacks.ts';
 import { type Line, pickFields } from './worker-line.ts';
 import type { WorkerSteps } from './worker-steps.ts';
@@ -15,14 +15,14 @@ export type StartRequest = (line: Line) => Promise<unknown>;
 
 /** Returns the request handlers of one attempt, by line type. */
 export function requestTable(
-  who: string,
+  label: string,
   ctx: AgentContext,
   calls: readonly Contract[],
   steps: WorkerSteps,
 ): ReadonlyMap<string, StartRequest> {
   const callee = ({ contract }: Line): Contract =>
-    contractAmong(calls, contract, `${who} called`, 'the option "calls" of worker()');
-  const callbacks = new WorkerCallbacks(who, ctx);
+    requireContract(calls, contract, `${label} called`, 'the option "calls" of worker()');
+  const callbacks = new WorkerCallbacks(label, ctx);
   let published = 0;
   const publish =
     (act: (value: never) => unknown): StartRequest =>

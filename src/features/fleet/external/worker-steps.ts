@@ -4,7 +4,7 @@
  * numbered run.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { describeValue, messageOf } from '../../../core/kernel/index.ts';
+import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { traceFor } from './answer.ts';
@@ -20,7 +20,7 @@ export interface StepRun {
 }
 
 export class WorkerSteps {
-  readonly #who: string;
+  readonly #label: string;
   readonly #ctx: AgentContext;
   readonly #send: Send;
   /** The runs that the worker has not ended, by number. */
@@ -28,8 +28,8 @@ export class WorkerSteps {
   #count = 0;
   #failure: { readonly error: unknown } | null = null;
 
-  constructor(who: string, ctx: AgentContext, send: Send) {
-    this.#who = who;
+  constructor(label: string, ctx: AgentContext, send: Send) {
+    this.#label = label;
     this.#ctx = ctx;
     this.#send = send;
   }
@@ -56,7 +56,7 @@ export class WorkerSteps {
     const number = run ?? [...this.#runs].find(([, one]) => one.request === request)?.[0];
     const found = this.#runs.get(number);
     if (found === undefined || found.request !== request)
-      throw new NonRetryableError(`${this.#who} ended request ${describeValue(request)}, which is no running step`);
+      throw new NonRetryableError(`${this.#label} ended request ${describeValue(request)}, which is no running step`);
     this.#runs.delete(number);
     return found;
   }
@@ -82,7 +82,7 @@ export class WorkerSteps {
     const abort = (): void => {
       if (this.#failure !== null) return;
       run.isAborted = true;
-      this.#send('abort', { request, run: number, reason: messageOf(timeout!.reason) });
+      this.#send('abort', { request, run: number, reason: errorMessage(timeout!.reason) });
     };
     this.#runs.set(number, run);
     this.#send('run', { request, run: number, idempotencyKey, ...traceFor(this.#ctx.message) });

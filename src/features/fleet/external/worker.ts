@@ -6,7 +6,7 @@ import { checkOptions, is, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { external, type ExternalHandler } from './answer.ts';
-import { PROGRAM_RULES, type ProgramOptions, specOf } from './programs.ts';
+import { PROGRAM_RULES, type ProgramOptions, toProgramSpec } from './programs.ts';
 import { WorkerCrash, WorkerProcess, type WorkerSpec } from './worker-process.ts';
 
 const CANCEL_GRACE_MS = 5000;
@@ -42,7 +42,7 @@ export function worker(argv: readonly string[], options: WorkerOptions = {}): Ex
   const rules = { ...PROGRAM_RULES, calls: is.listOf(aContract), cancelGraceMs: is.number(0, TIMER_MS_MAX) };
   checkOptions<WorkerOptions>('worker', options, rules);
   const { calls = [], cancelGraceMs = CANCEL_GRACE_MS } = options;
-  const spec: WorkerSpec = { ...specOf('worker', argv, options), calls: [...calls], cancelGraceMs };
+  const spec: WorkerSpec = { ...toProgramSpec('worker', argv, options), calls: [...calls], cancelGraceMs };
   const pools = new WeakMap<AgentContext['runtime'], Pool>();
   return external(async (data, ctx) => {
     ctx.signal.throwIfAborted();

@@ -2,10 +2,10 @@
  * Stores feature flags in a cluster. Changes go to the fleet's first partition. Reads go straight to the database, so handlers do
  * not depend on the node that owns that partition.
  */
-import { despiteOutage } from '../../../runtime/postgres/index.ts';
+import { retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { readPartitions } from '../cluster/control/stored.ts';
-import { FLAG_ROOM, FLAG_TABLE, type FlagSetting } from '../core/index.ts';
+import { FLAG_ACTOR, FLAG_TABLE, type FlagSetting } from '../core/index.ts';
 import type { PartitionLink } from '../partition/link.ts';
 import type { FlagSettings, FlagStore } from './store.ts';
 
@@ -18,17 +18,17 @@ export function clusterFlags(node: ClusterNode, link: PartitionLink): FlagStore 
     stores: () => Promise.resolve({ databases: [node.database], unreached: [] }),
   };
   const query = async (): Promise<FlagSettings> => {
-    const [partition] = await despiteOutage(() => readPartitions(first, FLAG_ROOM, [FLAG_TABLE], 1), link.closed);
+    const [partition] = await retryDuringOutage(() => readPartitions(first, FLAG_ACTOR, [FLAG_TABLE], 1), link.closed);
     return new Map(partition?.records.map(({ key, value }) => [key, value as FlagSetting]));
   };
-  return { read: shared(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
+  return { read: coalesce(query), change: (change, token) => link.request(0, { op: 'flag', change, token }) };
 }
 
 /**
  * Coalesces concurrent calls, running one query at a time. Callers share the next query and not the running one, which may have
  * missed a change that they know of.
  */
-function shared<T>(query: () => Promise<T>): () => Promise<T> {
+function coalesce<T>(query: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> = Promise.resolve();
   let next: Promise<T> | null = null;
   return () =>

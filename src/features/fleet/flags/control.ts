@@ -2,9 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
 import { loginName } from '../../flow/approval-signature.ts';
-import { aFlagValue, aValueOf, type FeatureFlag, type FlagValue } from '../../flow/flag.ts';
+import { aFlagValue, flagValueRule, type FeatureFlag, type FlagValue } from '../../flow/flag.ts';
 import type { FlagChange, FlagSetting } from '../core/index.ts';
-import { declaredFlag, fits, nameOfFlag } from './read.ts';
+import { declaredFlag, acceptsSetting, checkedFlagName } from './read.ts';
 import type { FlagStore } from './store.ts';
 
 /** A feature flag and what it is set to. */
@@ -47,11 +47,11 @@ export function flagControl(request: (asked: FlagRequest) => Promise<unknown>): 
     async setFlag(flag, value, options = {}) {
       checkArgument('setFlag', 'value', value, aFlagValue);
       checkOptions<SetFlagOptions>('setFlag', options, { percent: is.number(0, 100), ...AUTHOR_RULES });
-      await change(nameOfFlag('setFlag', flag), value, options);
+      await change(checkedFlagName('setFlag', flag), value, options);
     },
     async resetFlag(flag, options = {}) {
       checkOptions('resetFlag', options, AUTHOR_RULES);
-      await change(nameOfFlag('resetFlag', flag), null, options);
+      await change(checkedFlagName('resetFlag', flag), null, options);
     },
   };
 }
@@ -60,7 +60,7 @@ export function flagControl(request: (asked: FlagRequest) => Promise<unknown>): 
 export async function answerFlags(flags: readonly FeatureFlag[], store: FlagStore, request: FlagRequest): Promise<unknown> {
   if (request.op === 'flag') {
     const flag = declaredFlag('setFlag', flags, request.change.flag);
-    checkArgument(`flag ${flag.name}`, 'value', request.change.value, is.nullable(aValueOf(flag)));
+    checkArgument(`flag ${flag.name}`, 'value', request.change.value, is.nullable(flagValueRule(flag)));
     return store.change(request.change, request.token);
   }
   const settings = await store.read();
@@ -69,15 +69,15 @@ export async function answerFlags(flags: readonly FeatureFlag[], store: FlagStor
     return {
       ...flag,
       setting: setting === undefined ? null : { ...setting },
-      ignored: setting !== undefined && !fits(flag, setting),
+      ignored: setting !== undefined && !acceptsSetting(flag, setting),
     };
   });
 }
 
-function textOf(min: number, max: number): OptionRule {
+function aStringOfLength(min: number, max: number): OptionRule {
   const test = (value: unknown): boolean =>
     typeof value === 'string' && value.length >= min && value.length <= max && value.isWellFormed();
   return is.rule(`a string of ${min} to ${max} characters`, test);
 }
 
-const AUTHOR_RULES = { reason: textOf(0, 1_000), by: textOf(1, 200) };
+const AUTHOR_RULES = { reason: aStringOfLength(0, 1_000), by: aStringOfLength(1, 200) };

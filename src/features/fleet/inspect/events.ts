@@ -11,7 +11,7 @@ import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { errorInfo, type Failure, type ModelNote, type RunOutcome } from '../../flow/core/index.ts';
-import { type EntryFact, type Facts, type MessageFact, nameOf, type Place, type ReportFact, type StepFact } from './facts.ts';
+import { type EntryFact, type Facts, type MessageFact, commitScopedKey, type CommitPosition, type ReportFact, type StepFact } from './facts.ts';
 import type { StoredValue } from './values.ts';
 
 export interface Cost {
@@ -90,7 +90,7 @@ export class Timeline {
   constructor(facts: Facts) {
     this.#facts = facts;
     const all = [...facts.reports.values(), ...facts.steps.values(), ...facts.messages.values(), ...facts.entries.values()];
-    for (const fact of all.toSorted(inOrder))
+    for (const fact of all.toSorted(compareFacts))
       if ('step' in fact) this.#addStep(fact);
       else if ('report' in fact) this.#addReport(fact);
       else if ('message' in fact) this.#addMessage(fact);
@@ -101,7 +101,7 @@ export class Timeline {
     this.#nestMessages();
   }
 
-  #add({ partition: { ledger }, at }: Place, fields: Fields): TimelineEvent {
+  #add({ partition: { ledger }, at }: CommitPosition, fields: Fields): TimelineEvent {
     const parent = fields.id !== fields.message && this.#facts.messages.has(fields.message) ? fields.message : null;
     const event = { at, parent, durationMs: null, detail: '', usage: null, ledger, entry: null, value: null, ...fields };
     this.#events.push(event);
@@ -112,7 +112,7 @@ export class Timeline {
     return this.#add(fact, { id: `${fact.partition.ledger} ${fact.index}`, entry: fact.index, ...fields });
   }
 
-  #progressOf(item: string): Progress {
+  #itemProgress(item: string): Progress {
     if (!this.#items.has(item)) this.#items.set(item, { since: 0, waits: new Map(), running: new Map(), costs: new Map() });
     return this.#items.get(item)!;
   }
@@ -129,7 +129,7 @@ export class Timeline {
       const { causation } = this.#facts.messages.get(event.id)?.message ?? {};
       if (causation == null || causation === event.id) continue;
       const caller = this.#facts.callers.get(event.id);
-      const sender = attemptOf(this.#items.get(`${event.agent}/${causation}`));
+      const sender = currentAttemptId(this.#items.get(`${event.agent}/${causation}`));
       event.parent =
         calls.get(`${caller?.key} ${caller?.at}`) ?? sender ?? (this.#facts.messages.has(causation) ? causation : null);
     }
@@ -148,7 +148,7 @@ export class Timeline {
   #addAttempt(fact: EntryFact): void {
     const item = String(fact.body['key']);
     if (!this.#facts.ids.has(item.slice(-32))) return;
-    const progress = this.#progressOf(item);
+    const progress = this.#itemProgress(item);
     const { attempt } = progress;
     // A run starts or ends here, so any step that is still marked as running was interrupted.
     for (const step of progress.running.values()) Object.assign(step, { status: 'interrupted', durationMs: fact.at - step.at });
@@ -157,7 +157,7 @@ export class Timeline {
     if (fact.kind === 'activity.intent') {
       const name = `attempt ${String(fact.body['attempt'])}`;
       const shown = attempt?.name.split(',')[0] === name ? `${name}, continued` : name;
-      progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: shown, ...partsOf(item), status: 'running' });
+      progress.attempt = this.#addEntry(fact, { kind: 'attempt', name: shown, ...splitItemKey(item), status: 'running' });
       if (shown !== name && attempt!.status !== 'failed') progress.attempt.continues = attempt!.continues ?? attempt!.id;
       else
         progress.attempt.queuedMs = Math.max(
@@ -167,8 +167,8 @@ export class Timeline {
       progress.since = fact.at;
     } else if (attempt !== undefined) {
       progress.readyAt = fact.at;
-      const outcome = this.#facts.outcomes.get(nameOf(fact, item));
-      const { status, detail = '', result } = outcome === undefined ? { status: String(fact.body['status']) } : describe(outcome);
+      const outcome = this.#facts.outcomes.get(commitScopedKey(fact, item));
+      const { status, detail = '', result } = outcome === undefined ? { status: String(fact.body['status']) } : describeOutcome(outcome);
       const value = result == null ? null : { stored: result, blobs: fact.partition.blobs };
       Object.assign(attempt, { durationMs: fact.at - attempt.at, entry: fact.index, status, detail, value });
       if (outcome?.status === 'failed' && outcome.data !== undefined) attempt.error = (outcome.data as unknown as Failure).error;
@@ -177,17 +177,17 @@ export class Timeline {
 
   #addReport(fact: ReportFact): void {
     const { id, report, at, partition } = fact;
-    const progress = this.#progressOf(report.key);
+    const progress = this.#itemProgress(report.key);
     if (report.do === 'note') {
       const { name, tookMs, input, model, at: position } = report;
       if (progress.running.has(position) || progress.attempt?.durationMs != null) return;
       const about = {
         id,
         name,
-        ...partsOf(report.key),
+        ...splitItemKey(report.key),
         position,
-        parent: attemptOf(progress),
-        at: startOf(progress, at - tookMs),
+        parent: currentAttemptId(progress),
+        at: clampToAttemptStart(progress, at - tookMs),
       };
       const event = this.#add(fact, { kind: 'step', status: 'running', ...about, ...(model && { model }) });
       if (input !== undefined) event.input = { stored: input, blobs: partition.blobs, isText: true };
@@ -210,20 +210,20 @@ export class Timeline {
   #addStep(fact: StepFact): void {
     const { item, index, step, at, partition } = fact;
     if (step.is !== 'begun' && step.is !== 'ended' && step.is !== 'paused') return;
-    const progress = this.#progressOf(item);
+    const progress = this.#itemProgress(item);
     const kind = step.kind === 'callAll' ? 'call' : step.kind;
-    const { tookMs, date } = this.#facts.timings.get(nameOf(fact, `${item} ${step.at}`)) ?? {};
+    const { tookMs, date } = this.#facts.timings.get(commitScopedKey(fact, `${item} ${step.at}`)) ?? {};
     // Earlier releases recorded no duration. Such a step is assumed to begin at its handler's previous operation.
-    const start = kind !== 'step' ? at : tookMs === undefined ? progress.since || at : startOf(progress, at - tookMs);
+    const start = kind !== 'step' ? at : tookMs === undefined ? progress.since || at : clampToAttemptStart(progress, at - tookMs);
     const fields = {
-      id: nameOf(fact, `${item} ${index}`),
+      id: commitScopedKey(fact, `${item} ${index}`),
       kind,
       name: step.name,
-      ...partsOf(item),
+      ...splitItemKey(item),
       status: 'waiting',
       at: start,
       position: step.at,
-      parent: attemptOf(progress),
+      parent: currentAttemptId(progress),
     };
     const begun = progress.running.get(step.at) ?? (step.is === 'ended' ? progress.waits.get(step.at) : undefined);
     const event = begun ?? this.#add(fact, fields);
@@ -260,7 +260,7 @@ export class Timeline {
     if ('said' in body || 'gave_up' in body) this.ended.add(item);
     if ('resumed' in body) {
       this.ended.delete(item);
-      this.#progressOf(item).readyAt = fact.at;
+      this.#itemProgress(item).readyAt = fact.at;
       this.resumed.add(`own/${text('resumed')}`);
       this.#addEntry(fact, { kind: 'message', name: text('type'), ...about, status: 'resumed', detail: `from ${text('at')}` });
     }
@@ -279,7 +279,7 @@ export class Timeline {
         usage,
       });
     if (isDeadLetter && 'error' in body) this.#events.at(-1)!.error = body['error'] as ErrorInfo;
-    if (isDeadLetter) this.#gaveUp.add(nameOf(fact, text('took')));
+    if (isDeadLetter) this.#gaveUp.add(commitScopedKey(fact, text('took')));
     const input = 'sent_by' in body ? this.#events.find(({ id }) => id === about.message) : undefined;
     if (input !== undefined) Object.assign(input, { detail: `${input.detail}, by ${text('sent_by')}`, entry: fact.index });
     if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...about, status: 'cancelled', detail: by });
@@ -310,29 +310,29 @@ export class Timeline {
       kind: 'dead-letter',
       agent: null,
       message: letter!.slice(-32),
-      parent: this.#facts.buried.get(letter!) ?? null,
+      parent: this.#facts.resumedMessages.get(letter!) ?? null,
     } as const;
     if (done !== undefined) this.#addEntry(fact, { ...about, name: letter!, status: done, detail: `by ${by}` });
     // If an agent gave the message up, `#addDecision` has already added the event.
-    else if (!this.#gaveUp.has(nameOf(fact, type ?? '')))
+    else if (!this.#gaveUp.has(commitScopedKey(fact, type ?? '')))
       this.#addEntry(fact, { ...about, name: type ?? letter!, status: 'failed', detail: detail ?? '' });
   }
 }
 
 /** The id of the first run of the current attempt. */
-function attemptOf(progress: Progress | undefined): string | null {
+function currentAttemptId(progress: Progress | undefined): string | null {
   return progress?.attempt?.continues ?? progress?.attempt?.id ?? null;
 }
 
-function startOf({ attempt }: Progress, measured: number): number {
+function clampToAttemptStart({ attempt }: Progress, measured: number): number {
   return Math.max(attempt?.at ?? 0, measured);
 }
 
-function partsOf(item: string): Pick<TimelineEvent, 'agent' | 'message'> {
+function splitItemKey(item: string): Pick<TimelineEvent, 'agent' | 'message'> {
   return { agent: item.slice(0, -33), message: item.slice(-32) };
 }
 
-function describe(outcome: Outcome): { readonly status: string; readonly detail?: string; readonly result?: Json | undefined } {
+function describeOutcome(outcome: Outcome): { readonly status: string; readonly detail?: string; readonly result?: Json | undefined } {
   if (outcome.status === 'refused')
     return outcome.ask === undefined ? { status: 'refused', detail: outcome.refusal.detail } : { status: 'held' };
   if (outcome.status !== 'done') return outcome;
@@ -345,7 +345,7 @@ function describe(outcome: Outcome): { readonly status: string; readonly detail?
  * Sorts facts by time. Within a commit, a step or a retry comes before the message that it sends, and a message before the
  * attempt that it starts.
  */
-function inOrder(a: Fact, b: Fact): number {
+function compareFacts(a: Fact, b: Fact): number {
   const rank = (fact: Fact): number =>
     'report' in fact ? -1 : 'step' in fact || ('body' in fact && 'done' in fact.body) ? 0 : 'message' in fact ? 1 : 2;
   const index = (fact: Fact): number => ('index' in fact ? fact.index : 0);

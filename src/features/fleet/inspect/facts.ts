@@ -5,14 +5,14 @@
  * An item is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters.
  */
 import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM, messageIn } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import { handlerRequests, type LedgerEntry, type Outcome } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
-import { writesOf } from '../../../runtime/embedded/store/history-mentions.ts';
-import { keyOfName } from '../../flow/client.ts';
+import { commitWrites } from '../../../runtime/embedded/store/history-mentions.ts';
+import { idempotencyKeyForName } from '../../flow/client.ts';
 import * as flow from '../../flow/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 
@@ -20,19 +20,19 @@ const FACTS_MAX = 20_000;
 const CHARS_MAX = 64 * 2 ** 20;
 
 /** Identifies the commit that recorded a fact. */
-export interface Place {
+export interface CommitPosition {
   readonly partition: PartitionReader;
   readonly incarnation: number;
   readonly commit: number;
   readonly at: number;
 }
 
-export interface MessageFact extends Place {
+export interface MessageFact extends CommitPosition {
   readonly message: flow.FlowMessage;
   readonly receivers: Set<string>;
 }
 
-export interface StepFact extends Place {
+export interface StepFact extends CommitPosition {
   /** `<agent>/<message id>` */
   readonly item: string;
   readonly index: number;
@@ -40,12 +40,12 @@ export interface StepFact extends Place {
 }
 
 /** Something that a handler has reported for its timeline: a running step, or spending. */
-export interface ReportFact extends Place {
+export interface ReportFact extends CommitPosition {
   readonly id: string;
   readonly report: Extract<flow.Report, { do: 'note' | 'spend' | 'checkpoint' }>;
 }
 
-export interface EntryFact extends Place {
+export interface EntryFact extends CommitPosition {
   readonly index: number;
   readonly kind: string;
   readonly causation: string | null;
@@ -60,7 +60,7 @@ export class Facts {
   readonly envelopes: Map<string, Envelope> = new Map();
   readonly steps: Map<string, StepFact> = new Map();
   readonly reports: Map<string, ReportFact> = new Map();
-  /** How long a step ran, or the date that ends a wait. Keyed by commit, item and position; see `nameOf`. */
+  /** How long a step ran, or the date that ends a wait. Keyed by commit, item and position; see `commitScopedKey`. */
   readonly timings: Map<string, { readonly tookMs?: number | undefined; readonly date?: number | undefined }> = new Map();
   /** By message id: the operation that made the call. */
   readonly callers: Map<string, NonNullable<flow.ItemRecord['caller']>> = new Map();
@@ -68,17 +68,17 @@ export class Facts {
   readonly published: Map<string, Pick<flow.ItemRecord, 'view'> & { orderingKey?: string; status?: string }> = new Map();
   /** Ledger entries. They may include entries about other messages. */
   readonly entries: Map<string, EntryFact> = new Map();
-  /** The outcomes of handler runs, keyed by commit and item; see `nameOf`. */
+  /** The outcomes of handler runs, keyed by commit and item; see `commitScopedKey`. */
   readonly outcomes: Map<string, Outcome> = new Map();
   /** The keys of all dead letters that these messages ever became, each with its partition. */
   readonly letters: Map<string, PartitionReader> = new Map();
   /** By the key of a dead letter: the message that a retry of it resumes. */
-  readonly buried: Map<string, string> = new Map();
+  readonly resumedMessages: Map<string, string> = new Map();
   /** False if a limit ended the search. */
   isComplete = true;
   readonly #partitions: readonly PartitionReader[];
   /** Further keys to look up: the envelopes of signals, and dead letters. */
-  readonly #leads = new Set<string>();
+  readonly #extraKeys = new Set<string>();
   /** One timestamp for each commit, so that its reports and its writes stay in order. */
   readonly #times = new Map<string, number>();
   #chars = 0;
@@ -95,7 +95,7 @@ export class Facts {
     // found, including the input.
     await this.#lookUp([...this.correlations], take);
     for (const asked = new Set<string>(); this.isComplete;) {
-      const keys = [...new Set([...this.ids, ...this.#leads])].filter((key) => !asked.has(key));
+      const keys = [...new Set([...this.ids, ...this.#extraKeys])].filter((key) => !asked.has(key));
       if (keys.length === 0) return;
       for (const key of keys) asked.add(key);
       await this.#lookUp(keys, take);
@@ -103,7 +103,7 @@ export class Facts {
   }
 
   async #findCorrelations(subject: string, agents: readonly string[]): Promise<void> {
-    const keys = [subject, keyOfName(subject)!].map(boundedKey);
+    const keys = [subject, idempotencyKeyForName(subject)!].map(boundedKey);
     await this.#lookUp(keys, (_, { inputs, entries }) => {
       for (const { input } of inputs)
         if (input.kind === 'message' && keys.some((key) => [input.envelope.id, input.envelope.idempotencyKey].includes(key)))
@@ -115,7 +115,7 @@ export class Facts {
     });
     if (!isId(subject)) return;
     // A message that is still queued is in no ledger yet, so check the stored items too.
-    const query = { room: flow.FLOW_ROOM, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
+    const query = { room: flow.FLOW_ACTOR, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
     for (const { value } of (await Promise.all(this.#partitions.map((partition) => partition.records(query)))).flat())
       this.correlations.add((value as unknown as flow.ItemRecord).correlation ?? subject);
     this.correlations.add(subject);
@@ -139,30 +139,30 @@ export class Facts {
     for (const placed of inputs) {
       const { input, incarnation, commit, at } = placed;
       const place = { partition, incarnation, commit, at };
-      if (input.kind === 'activity') this.#keep(this.outcomes, nameOf(place, input.key), input.outcome);
-      if (input.kind === 'message' && [this.correlations, this.#leads].some((set) => set.has(input.envelope.correlation)))
+      if (input.kind === 'activity') this.#keep(this.outcomes, commitScopedKey(place, input.key), input.outcome);
+      if (input.kind === 'message' && [this.correlations, this.#extraKeys].some((set) => set.has(input.envelope.correlation)))
         this.#keep(this.envelopes, input.envelope.id, input.envelope);
-      if (commits.size < commits.add(nameOf(place, '')).size) this.#addWrites(place, placed);
+      if (commits.size < commits.add(commitScopedKey(place, '')).size) this.#addWrites(place, placed);
       this.#addReports(place, placed);
     }
   }
 
-  #atCommit(place: Place): Place {
-    const name = nameOf(place, '');
+  #atCommit(place: CommitPosition): CommitPosition {
+    const name = commitScopedKey(place, '');
     if (!this.#times.has(name)) this.#times.set(name, place.at);
     return { ...place, at: this.#times.get(name)! };
   }
 
-  #addReports(place: Place, { input, place: number }: PlacedInput): void {
+  #addReports(place: CommitPosition, { input, place: number }: PlacedInput): void {
     for (const [index, report] of (handlerRequests(input) as unknown as readonly flow.Report[]).entries()) {
       if (!this.ids.has(report.key.slice(-32))) continue;
       if (report.do === 'store' || report.do === 'pause' || report.do === 'wait')
         this.timings.set(
-          nameOf(place, `${report.key} ${report.at}`),
+          commitScopedKey(place, `${report.key} ${report.at}`),
           report.do === 'wait' ? { date: report.date } : { tookMs: report.tookMs },
         );
       if (report.do !== 'note' && report.do !== 'spend' && report.do !== 'checkpoint') continue;
-      const id = nameOf(place, `${input.kind === 'message' ? input.envelope.id : number}.${index}`);
+      const id = commitScopedKey(place, `${input.kind === 'message' ? input.envelope.id : number}.${index}`);
       if (!this.reports.has(id)) this.#chars += JSON.stringify(report).length;
       this.reports.set(id, { ...this.#atCommit(place), id, report });
     }
@@ -187,20 +187,20 @@ export class Facts {
     this.entries.set(`${partition.ledger} ${index}`, { partition, incarnation, commit, at, index, kind, causation, body });
     if (causation === null) return;
     if (kind === 'activity.intent' && this.correlations.has(causation)) this.ids.add(String(body['key']).slice(-32));
-    if ('signal' in body && this.ids.has(String(body['message']))) this.#leads.add(causation);
+    if ('signal' in body && this.ids.has(String(body['message']))) this.#extraKeys.add(causation);
   }
 
   /** Picks the relevant writes out of a commit, which also contains the writes of other messages. */
-  #addWrites(place: Place, placed: PlacedInput): void {
-    for (const { room, table, key, value } of writesOf(placed)) {
+  #addWrites(place: CommitPosition, placed: PlacedInput): void {
+    for (const { room, table, key, value } of commitWrites(placed)) {
       if (value === null) continue;
       const read = (): unknown => JSON.parse(place.partition.decrypt(value));
-      if (room === HOST_ROOM && table === DEAD_TABLE) this.#addLetter(place, read() as DeadLetter);
-      if (room !== flow.FLOW_ROOM) continue;
+      if (room === HOST_ACTOR && table === DEAD_TABLE) this.#addLetter(place, read() as DeadLetter);
+      if (room !== flow.FLOW_ACTOR) continue;
       if (table === flow.STEP_TABLE) {
         const [item, index] = flow.parseStepKey(key);
-        if (!this.ids.has(item.slice(-32)) || this.steps.has(nameOf(place, key))) continue;
-        this.steps.set(nameOf(place, key), { ...this.#atCommit(place), item, index, step: read() as flow.StepEntry });
+        if (!this.ids.has(item.slice(-32)) || this.steps.has(commitScopedKey(place, key))) continue;
+        this.steps.set(commitScopedKey(place, key), { ...this.#atCommit(place), item, index, step: read() as flow.StepEntry });
         this.#chars += value.length;
       } else if (table === flow.PAYLOAD_TABLE) this.#addMessage(place, read() as Json, key.slice(0, -33));
       else if (table === flow.ITEM_TABLE && this.ids.has(key.slice(-32)))
@@ -214,8 +214,8 @@ export class Facts {
     }
   }
 
-  #addMessage(place: Place, record: Json, receiver: string | undefined): void {
-    const message = flow.messageFrom(record);
+  #addMessage(place: CommitPosition, record: Json, receiver: string | undefined): void {
+    const message = flow.decodeMessageRecord(record);
     if (!this.correlations.has(message.correlation)) return;
     const known = this.messages.get(message.id);
     const receivers = known?.receivers ?? new Set<string>();
@@ -225,15 +225,15 @@ export class Facts {
     this.ids.add(message.id);
   }
 
-  #addLetter({ partition }: Place, letter: DeadLetter): void {
+  #addLetter({ partition }: CommitPosition, letter: DeadLetter): void {
     if (letter.bytes === null || !this.correlations.has((JSON.parse(letter.bytes) as Envelope).correlation)) return;
     this.letters.set(letter.key, partition);
-    if (letter.resume !== undefined) this.buried.set(letter.key, letter.resume.message);
-    this.#leads.add(messageIn(letter)!);
+    if (letter.resume !== undefined) this.resumedMessages.set(letter.key, letter.resume.message);
+    this.#extraKeys.add(letterMessageId(letter)!);
   }
 }
 
 /** A map key for something that occurs at most once in a commit. */
-export function nameOf({ partition, incarnation, commit }: Omit<Place, 'at'>, what: string): string {
+export function commitScopedKey({ partition, incarnation, commit }: Omit<CommitPosition, 'at'>, what: string): string {
   return `${partition.ledger} ${incarnation} ${commit} ${what}`;
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
-import { type FlowHalt, haltOf } from '../../flow/halt-state.ts';
+import { type FlowHalt, readFlowHalt } from '../../flow/halt-state.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { type ClusterStatus, readClusterStatus } from '../cluster/control/status.ts';
 import { partitionDirectory } from '../names.ts';
@@ -31,7 +31,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
   const live = typeof answer === 'object' && answer?.ok === true ? (answer['value'] as FlowStatus | undefined) : undefined;
   return {
     kind: isFleet ? 'fleet' : 'flow',
-    state: isRunning ? (haltOf(home, `host flow/${name}`) ?? 'running') : 'stopped',
+    state: isRunning ? (readFlowHalt(home, `host flow/${name}`) ?? 'running') : 'stopped',
     status: live ?? (await storedStatus(source.partitions[0]!)),
     cluster: null,
   };

@@ -4,15 +4,15 @@
  * did.
  */
 import { hash } from 'node:crypto';
-import { equalBytes, type Json, messageOf } from '../../../core/kernel/index.ts';
+import { equalBytes, type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { noteKey, type NoteKey, openNote } from '../../../core/protocol/checkpoint.ts';
-import { decodeLedgerHeader, type LedgerHeader, ledgerLeafOfHash } from '../../../core/protocol/ledger.ts';
+import { decodeLedgerHeader, type LedgerHeader, ledgerLeafFromHash } from '../../../core/protocol/ledger.ts';
 import { checkInclusion } from '../../../core/structures/merkle.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../../../runtime/embedded/store/host-key.ts';
-import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts';
-import { digestOfLeaves, leafOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { recordBlobRefs } from '../../../runtime/embedded/store/journal-check.ts';
+import { digestOfLeaves, hashPart } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
 import { type SectorReport, signedBytes, type SignedReport } from '../mesh/sector-report.ts';
 import { MESSAGE_PROOF, type MessageProof } from './proof.ts';
@@ -44,7 +44,7 @@ const LEAF = /^[A-Za-z0-9+/]{43}=$/;
 export function checkMessageProof(text: string, trusted: string | null): ProofVerdict {
   try {
     const proof = JSON.parse(text) as MessageProof;
-    must(proof?.schema === MESSAGE_PROOF, `it is not a document of the schema ${MESSAGE_PROOF}`);
+    requireValid(proof?.schema === MESSAGE_PROOF, `it is not a document of the schema ${MESSAGE_PROOF}`);
     const keys = readKeys(trusted ?? proof.keys.join('\n'));
     const signers = new Set<string>();
     const open = (entry: EntryProof): OpenedEntry => openEntry(entry, keys, signers);
@@ -52,8 +52,8 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
     const facts = [
       ...proof.commits.flatMap(({ entry, parts }) => {
         const opened = open(entry);
-        const found = factsOfCommit(opened, parts, proof.blobs);
-        const by = { host: opened.header.id.slice(0, 12), signer: opened.signer, shard: shardOf(proof, opened.signer) };
+        const found = verifyCommitParts(opened, parts, proof.blobs);
+        const by = { host: opened.header.id.slice(0, 12), signer: opened.signer, shard: verifiedShardName(proof, opened.signer) };
         for (const { kind, ...fact } of found) records.push({ ...by, ...fact, table: kind });
         return found;
       }),
@@ -63,9 +63,9 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
     const reported = reports.flatMap((messages) => messages ?? []);
     const untrustedReports = reports.filter((messages) => messages === null).length;
     for (const { signedBy } of reported) signers.add(signedBy);
-    must(facts.length + reported.length > 0, untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing');
+    requireValid(facts.length + reported.length > 0, untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing');
     for (const [name, content] of Object.entries(proof.blobs))
-      must(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
+      requireValid(hash('sha256', Buffer.from(content, 'base64')) === name, `the blob ${name} was changed`);
     return {
       sound: true,
       signedBy: [...signers],
@@ -74,7 +74,7 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
       untrustedReports,
     };
   } catch (error) {
-    return { sound: false, finding: error instanceof Unsound ? error.message : `it is malformed: ${messageOf(error)}` };
+    return { sound: false, finding: error instanceof InvalidProofError ? error.message : `it is malformed: ${errorMessage(error)}` };
   }
 }
 
@@ -82,10 +82,10 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
  * Returns the shard that the proof claims to be from, after checking the signer against it. A key is named after its ledger, and
  * a shard's ledger after a hash of the shard's name.
  */
-function shardOf({ shard }: MessageProof, signer: string): string | null {
+function verifiedShardName({ shard }: MessageProof, signer: string): string | null {
   if (shard === undefined) return null;
   const [, realm = '', host] = signer.split(/[/+]/);
-  must(hostId(decodeURIComponent(realm), shard) === host, `it is not signed by the shard ${shard}`);
+  requireValid(hostId(decodeURIComponent(realm), shard) === host, `it is not signed by the shard ${shard}`);
   return shard;
 }
 
@@ -97,7 +97,7 @@ function openReport({ text, key, signature }: SignedReport, keys: readonly NoteK
   const [claimed] = readKeys(key);
   const isSigned =
     claimed !== undefined && verifySignature(claimed.publicKey, signedBytes(text), Buffer.from(signature, 'base64'));
-  must(isSigned, "a sector's report was changed");
+  requireValid(isSigned, "a sector's report was changed");
   const same = keys.filter(({ publicKey, witness }) => witness !== true && equalBytes(publicKey, claimed.publicKey));
   const trusted = same.find(({ name }) => name === claimed.name) ?? same[0];
   return trusted === undefined ? null : reportedMessages(JSON.parse(text) as SectorReport, noteKey(trusted, sha256));
@@ -112,21 +112,21 @@ interface OpenedEntry {
 function openEntry(proof: EntryProof, keys: readonly NoteKey[], signers: Set<string>): OpenedEntry {
   const bytes = (text: string): Buffer => Buffer.from(text, 'hex');
   const [{ index }, header] = [proof, decodeLedgerHeader(bytes(proof.header))];
-  must(header?.index === index, `entry ${index} has the header of another`);
+  requireValid(header?.index === index, `entry ${index} has the header of another`);
   const bodyHash = bytes(proof.bodyHash);
-  must(proof.body === null || equalBytes(sha256(bytes(proof.body)), bodyHash), `the body of entry ${index} was changed`);
+  requireValid(proof.body === null || equalBytes(sha256(bytes(proof.body)), bodyHash), `the body of entry ${index} was changed`);
   const opened = openNote(proof.checkpoint ?? '', keys, verifySignature, sha256);
-  if (!opened.ok) throw new Unsound(`the checkpoint of entry ${index}: ${opened.detail}`);
+  if (!opened.ok) throw new InvalidProofError(`the checkpoint of entry ${index}: ${opened.detail}`);
   const { size, root, origin } = opened.checkpoint;
-  const leaf = ledgerLeafOfHash(bytes(proof.header), bodyHash, sha256);
+  const leaf = ledgerLeafFromHash(bytes(proof.header), bodyHash, sha256);
   const isIncluded = checkInclusion({ index, size, root, leaf, path: proof.path.map(bytes) }, sha256).ok;
-  must(isIncluded && origin === proof.origin, `entry ${index} is not in the signed ledger`);
+  requireValid(isIncluded && origin === proof.origin, `entry ${index} is not in the signed ledger`);
   const signer = noteKey(opened.key, sha256);
   signers.add(signer);
-  return { header, signer, body: proof.body === null ? '(erased)' : bodyOf(bytes(proof.body)) };
+  return { header, signer, body: proof.body === null ? '(erased)' : parseEntryBody(bytes(proof.body)) };
 }
 
-function bodyOf(bytes: Buffer): Json {
+function parseEntryBody(bytes: Buffer): Json {
   try {
     return JSON.parse(bytes.toString()) as Json;
   } catch {
@@ -134,27 +134,27 @@ function bodyOf(bytes: Buffer): Json {
   }
 }
 
-function factsOfCommit(
+function verifyCommitParts(
   { header: { index, kind, time }, body }: OpenedEntry,
   parts: MessageProof['commits'][number]['parts'],
   blobs: MessageProof['blobs'],
 ): ProvedFact[] {
   // Enforce the fixed lengths of salts and hashes, so that no character can be shifted from one field to the next.
   const isWellFormed = parts.every((part) => (typeof part === 'string' ? LEAF.test(part) : SALT.test(part[0])));
-  const digest = digestOfLeaves(parts.map((part) => (typeof part === 'string' ? part : leafOf(...part))));
+  const digest = digestOfLeaves(parts.map((part) => (typeof part === 'string' ? part : hashPart(...part))));
   const isRecorded = kind === 'checkpoint' && Object.values(Object(body) as object).includes(digest);
-  must(isWellFormed && isRecorded, `an input or result of entry ${index} was changed`);
+  requireValid(isWellFormed && isRecorded, `an input or result of entry ${index} was changed`);
   return parts.flatMap((part): ProvedFact[] => {
     if (typeof part === 'string') return [];
     const { write, value = null, input, element } = JSON.parse(part[1]) as Partial<Record<string, Json>> & { write?: string[] };
     if (write === undefined) return [{ time, kind: 'input', key: null, value: input ?? element ?? null }];
-    for (const { sha256: name } of blobsOfRecord(JSON.stringify(value))) must(name in blobs, `the blob ${name} is missing`);
+    for (const { sha256: name } of recordBlobRefs(JSON.stringify(value))) requireValid(name in blobs, `the blob ${name} is missing`);
     return [{ time, kind: write[1]!, key: write[2]!, value }];
   });
 }
 
-class Unsound extends Error {}
+class InvalidProofError extends Error {}
 
-function must(holds: boolean, finding: string): asserts holds {
-  if (!holds) throw new Unsound(finding);
+function requireValid(condition: boolean, finding: string): asserts condition {
+  if (!condition) throw new InvalidProofError(finding);
 }

@@ -46,7 +46,7 @@ export interface SentMessage {
 const AGENT_ADDRESS = /^(?:\.|host:[^/]+\/([0-9a-f]{12}))\/flow\/(.+)$/;
 
 export function sentMessages(records: readonly SignedRecord[]): SentMessage[] {
-  const copies = records.toSorted((a, b) => a.time - b.time).flatMap((record) => copyIn(record) ?? []);
+  const copies = records.toSorted((a, b) => a.time - b.time).flatMap((record) => sentMessageInRecord(record) ?? []);
   const groups = Map.groupBy(copies, ({ kind, id, agent, type, signedBy }) => JSON.stringify([kind, id, agent, type, signedBy]));
   return [...groups.values()].map((same) => ({
     ...same[0]!,
@@ -61,24 +61,24 @@ export function reportedMessages({ time, kind, id, type, salt, members }: Sector
   });
 }
 
-export function isAnswer({ kind, data }: SentMessage, answer: Json): boolean {
-  return kind === 'answer' && answerHash(fieldsOf(data)['salt'] as string, answer) === fieldsOf(data)['sha256'];
+export function matchesAnswer({ kind, data }: SentMessage, answer: Json): boolean {
+  return kind === 'answer' && answerHash(asFields(data)['salt'] as string, answer) === asFields(data)['sha256'];
 }
 
-function copyIn({ host, shard, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
+function sentMessageInRecord({ host, shard, signer: signedBy, time, table, key, value }: SignedRecord): SentMessage | null {
   if (table === 'peer-outbox' && shard !== null && value !== null) {
-    const { id, type, data, audience: to } = fieldsOf(value)['envelope'] as unknown as Envelope;
+    const { id, type, data, audience: to } = asFields(value)['envelope'] as unknown as Envelope;
     return { time, agent: shard, kind: 'message', id, type, data: data as Json, signedBy, toPartitions: [], to };
   }
   if (!['payload', 'output', 'outbound'].includes(table)) return null;
   const toPartitions = table === 'outbound' ? [Number.parseInt(key!, 10)] : [];
-  const record = fieldsOf(value);
+  const record = asFields(value);
   if (table === 'outbound' && record['is'] === 'ended') {
-    const [item, data] = [record['key'] as string, fieldsOf(record['ending'])['value']];
+    const [item, data] = [record['key'] as string, asFields(record['ending'])['value']];
     const reply = { agent: item.slice(0, -33), kind: 'reply', id: item.slice(-32), type: null } as const;
     return data === undefined ? null : { time, ...reply, data, signedBy, toPartitions };
   }
-  const { id, type, source, data = null } = table === 'payload' ? record : fieldsOf(record['message']);
+  const { id, type, source, data = null } = table === 'payload' ? record : asFields(record['message']);
   if (typeof id !== 'string' || typeof type !== 'string' || typeof source !== 'string') return null;
   const [, sourceHost = host, agent] = AGENT_ADDRESS.exec(source) ?? [];
   if (agent === undefined) return null;
@@ -88,6 +88,6 @@ function copyIn({ host, shard, signer: signedBy, time, table, key, value }: Sign
 }
 
 /** Returns a stored value as an object. A small message is stored as JSON text, and is parsed. */
-function fieldsOf(value: Json | undefined): Partial<Record<string, Json>> {
+function asFields(value: Json | undefined): Partial<Record<string, Json>> {
   return Object(typeof value === 'string' ? JSON.parse(value) : value) as Partial<Record<string, Json>>;
 }

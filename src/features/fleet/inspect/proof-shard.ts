@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { isOutgoing } from '../../../runtime/embedded/store/journal.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { type Content, contentsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import { type JournalRow, journalRows } from '../../../runtime/embedded/store/journal-rows.ts';
 import { withSnapshot } from '../../../runtime/embedded/store/reading.ts';
 import { addCommits, emptyProof, type MessageProof } from './proof.ts';
@@ -25,7 +25,7 @@ export async function proveShard(
   const directory = join(home, 'hosts', hostId(realm, shard));
   const path = join(directory, 'store.db');
   if (!existsSync(path)) return null;
-  const isShown = (content: Content): boolean => {
+  const isShown = (content: JournalPartContent): boolean => {
     if (!('write' in content && isOutgoing(content.write))) return false;
     const { time } = (JSON.parse(content.write.value!) as { envelope: { time: number } }).envelope;
     return time >= since && time <= until;
@@ -35,7 +35,7 @@ export async function proveShard(
   withSnapshot(path, (database) => {
     let bytes = 0;
     for (const row of journalRows(database)) {
-      if (row.sequence === 0 || !contentsOf(row).some(isShown)) continue;
+      if (row.sequence === 0 || !partContents(row).some(isShown)) continue;
       bytes += row.writes.length;
       if (rows.length === COMMITS_MAX || bytes > BYTES_MAX)
         return void proof.missing.push('the later messages do not fit in one proof: pass --since and --until');

@@ -4,13 +4,13 @@
  */
 /* oxlint-disable no-await-in-loop -- one read at a time */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { MentionsPage } from '../../../core/ports/history.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
-import { journalRowOf } from '../../../runtime/embedded/store/history-mentions.ts';
-import { blobsOfRecord } from '../../../runtime/embedded/store/journal-check.ts';
-import { type Content, digestId, partsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { sourceJournalRow } from '../../../runtime/embedded/store/history-mentions.ts';
+import { recordBlobRefs } from '../../../runtime/embedded/store/journal-check.ts';
+import { type JournalPartContent, digestId, journalParts } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
 import { reportKey, type SignedReport } from '../mesh/sector-report.ts';
@@ -76,10 +76,10 @@ async function addPartition(
   ids: ReadonlySet<string>,
   facts: Facts,
 ): Promise<void> {
-  const found = await mentionsOf(partition, [...ids, ...facts.correlations]);
+  const found = await readAllMentions(partition, [...ids, ...facts.correlations]);
   const rows = new Map<string, JournalRow>();
-  for (const row of found.inputs.map(journalRowOf)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
-  const isShown = (content: Content): boolean => !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
+  for (const row of found.inputs.map(sourceJournalRow)) rows.set([row.incarnation, row.sequence, row.class].join(), row);
+  const isShown = (content: JournalPartContent): boolean => !mayHoldState(content) && idsOfContent(content).some((id) => ids.has(id));
   await addCommits(proof, partition, [...rows.values()], isShown);
   for (const { index, body, partition: holder } of [...facts.entries.values()].toSorted((a, b) => a.index - b.index))
     if (holder === partition && idsOfEntry(body).some((id) => ids.has(id)))
@@ -93,7 +93,7 @@ async function addPartition(
 async function addReports(proof: MessageProof, { partitions }: FleetSource, keys: ReadonlySet<string>): Promise<boolean> {
   let isFound = false;
   for (const partition of partitions)
-    for (const { body } of (await mentionsOf(partition, [...keys])).entries) {
+    for (const { body } of (await readAllMentions(partition, [...keys])).entries) {
       const entry = JSON.parse(body === null ? '{}' : Buffer.from(body).toString()) as Record<string, string>;
       const { sector_report: key, caller, node, digest, bytes } = entry;
       if (key === undefined || !(keys.has(key) || keys.has(caller!))) continue;
@@ -102,7 +102,7 @@ async function addReports(proof: MessageProof, { partitions }: FleetSource, keys
       // Try every partition's blobs, because a partition in a region may use another database than the one that has the report.
       const read = await partitions
         .reduce((last, { blobs }) => last.catch(() => blobs.get(blob)), partition.blobs.get(blob))
-        .catch(messageOf);
+        .catch(errorMessage);
       if (typeof read === 'string')
         proof.missing.push(`a report of sector/${node ?? 'local'} was erased or is unreadable: ${read}`);
       else proof.reports.push(JSON.parse(read.toString()) as SignedReport);
@@ -115,24 +115,24 @@ export async function addCommits(
   proof: MessageProof,
   partition: PartitionReader,
   rows: readonly JournalRow[],
-  isShown: (content: Content) => boolean,
+  isShown: (content: JournalPartContent) => boolean,
 ): Promise<void> {
-  const idOf = ({ incarnation, sequence }: JournalRow): string => digestId(partition.host.slice(-12), incarnation, sequence);
-  const { entries: digests } = await mentionsOf(partition, rows.map(idOf));
+  const rowDigestId = ({ incarnation, sequence }: JournalRow): string => digestId(partition.host.slice(-12), incarnation, sequence);
+  const { entries: digests } = await readAllMentions(partition, rows.map(rowDigestId));
   const indexes = new Map(digests.map(({ header, index }) => [decodeLedgerHeader(header)?.id, index]));
   for (const row of rows) {
-    const index = indexes.get(idOf(row));
+    const index = indexes.get(rowDigestId(row));
     if (index === undefined) {
       proof.missing.push('some commits have no digest, because an earlier release wrote them or they were pruned');
       continue;
     }
-    const parts = partsOf(row, partition.cipher);
+    const parts = journalParts(row, partition.cipher);
     const shown = new Set(parts.filter(({ content }) => content !== null && isShown(content)));
     if (shown.size === 0) continue;
     const entry = await signedProof(partition, index);
     proof.commits.push({ entry, parts: parts.map((part) => (shown.has(part) ? [part.salt, part.text] : part.leaf)) });
     for (const { content } of shown)
-      for (const blob of 'write' in content! ? blobsOfRecord(content.write.value!) : [])
+      for (const blob of 'write' in content! ? recordBlobRefs(content.write.value!) : [])
         proof.blobs[blob.sha256] ??= (await partition.blobs.get(blob)).toString('base64');
   }
   if (rows.length > 0) proof.keys.push(...(await partition.keys()));
@@ -141,7 +141,7 @@ export async function addCommits(
 /**
  * Whether the content may include an agent's state. That is left out of a proof, since it may contain data from other messages.
  */
-function mayHoldState(content: Content): boolean {
+function mayHoldState(content: JournalPartContent): boolean {
   if ('write' in content) return content.write.table === 'activity';
   const input: object = 'input' in content ? content.input.input : content.element;
   const { state, outcome } = input as {
@@ -151,7 +151,7 @@ function mayHoldState(content: Content): boolean {
   return (state ?? outcome?.value?.state) != null;
 }
 
-async function mentionsOf({ history }: PartitionReader, keys: readonly string[]): Promise<Omit<MentionsPage, 'cursor'>> {
+async function readAllMentions({ history }: PartitionReader, keys: readonly string[]): Promise<Omit<MentionsPage, 'cursor'>> {
   const pages: MentionsPage[] = [];
   while (keys.length > 0 && pages.at(-1)?.cursor !== null)
     pages.push(await fromHistory((done) => history.mentions(keys, pages.at(-1)?.cursor ?? null, done)));

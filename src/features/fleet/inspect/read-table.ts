@@ -2,7 +2,7 @@
  * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that a large one does not block the
  * event loop.
  */
-import { FLOW_ROOM } from '../../flow/core/index.ts';
+import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { PartitionReader } from './source.ts';
 
 const PAGE_RECORDS = 2000;
@@ -17,7 +17,7 @@ export async function readTable<T>(
   const records = new Map<string, T>();
   for (let position = {}; ;) {
     // oxlint-disable-next-line no-await-in-loop -- page by page
-    const page = await partition.records({ room: FLOW_ROOM, table, prefix, limit: PAGE_RECORDS, ...position });
+    const page = await partition.records({ room: FLOW_ACTOR, table, prefix, limit: PAGE_RECORDS, ...position });
     for (const { key, value } of page) records.set(key, value as T);
     if (page.length < PAGE_RECORDS || records.size >= recordsMax) return records;
     position = { after: page.at(-1)!.key };

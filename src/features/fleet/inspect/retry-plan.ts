@@ -1,7 +1,7 @@
 /** Previews the retry of a dead letter of a fleet or flow: which finished steps it will skip, and which it will repeat. */
 import { basename } from 'node:path';
 import type { DeadLetter } from '../../../core/contracts/host.ts';
-import { FLOW_ROOM, StepLog } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, StepLog } from '../../flow/core/index.ts';
 import { readSteps, type RecordReader } from '../../flow/open-messages.ts';
 import type { FleetSource } from './source.ts';
 
@@ -23,13 +23,13 @@ const NAMES_MAX = 12;
  * Returns null if the dead letter did not come from a handler of a fleet or flow, and a string with the reason if it cannot be
  * retried from `from`.
  */
-export async function retryPlanOf(
+export async function planRetry(
   open: () => Promise<FleetSource | null>,
   host: string,
   letter: DeadLetter,
   from?: string,
 ): Promise<RetryPlan | string | null> {
-  const isOfHandler = host.startsWith('host/flow/') && letter.kind === 'own' && letter.audience.includes(`/${FLOW_ROOM}/`);
+  const isOfHandler = host.startsWith('host/flow/') && letter.kind === 'own' && letter.audience.includes(`/${FLOW_ACTOR}/`);
   const partition = isOfHandler ? (await open())?.partitions.find(({ ledger }) => ledger === host) : undefined;
   if (partition !== undefined) return readRetryPlan(partition, letter, from);
   return from === undefined || from === '' ? null : `${letter.key} has no steps`;
@@ -51,23 +51,23 @@ async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: stri
   for (const entry of await readSteps(store, `${basename(letter.audience)}/${resume.message}`)) log.add(entry);
   const stored = log.finished().map(({ name }) => name);
   if (from !== undefined && from !== '') log.add({ is: 'resumed', from });
-  if (log.unknownStep !== null) return `${key} has no step ${JSON.stringify(from)}: it has finished ${listOf(stored)}`;
+  if (log.unknownStep !== null) return `${key} has no step ${JSON.stringify(from)}: it has finished ${formatStepNames(stored)}`;
   const count = from === '' ? 0 : log.finished().length;
   const [keeps, repeats] = [stored.slice(0, count), stored.slice(count)];
-  const kept = keeps.length === 0 ? '' : ` It keeps ${listOf(keeps)}.`;
+  const kept = keeps.length === 0 ? '' : ` It keeps ${formatStepNames(keeps)}.`;
   if (from !== undefined) {
     const start = from === '' ? 'starts again' : `starts from ${JSON.stringify(from)}`;
-    return { keeps, repeats, summary: `It ${start}, and repeats ${listOf(repeats)} under new idempotency keys.${kept}` };
+    return { keeps, repeats, summary: `It ${start}, and repeats ${formatStepNames(repeats)} under new idempotency keys.${kept}` };
   }
   if (resume.isMismatch === true) {
-    const summary = `Its steps did not match the handler. If they still do not, it starts again and repeats ${listOf(stored)} under new idempotency keys.`;
+    const summary = `Its steps did not match the handler. If they still do not, it starts again and repeats ${formatStepNames(stored)} under new idempotency keys.`;
     return { keeps: [], repeats: stored, summary };
   }
   const where = resume.step === undefined ? 'after its last finished step' : `at ${JSON.stringify(resume.step)}`;
   return { keeps, repeats, summary: `It continues ${where}, and repeats nothing that has finished.${kept}` };
 }
 
-function listOf(names: readonly string[]): string {
+function formatStepNames(names: readonly string[]): string {
   if (names.length === 0) return 'no step';
   const more = names.length > NAMES_MAX ? ` and ${names.length - NAMES_MAX} more` : '';
   return (

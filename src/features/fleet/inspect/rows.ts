@@ -27,7 +27,7 @@ export interface MessageRow {
 }
 
 /** Returns null for an item that is only a placeholder for one in another partition. */
-export function rowOfItem(key: string, value: Json): MessageRow | null {
+export function toMessageRow(key: string, value: Json): MessageRow | null {
   // Record version 1 kept the message in the item.
   const { agent, type, message, at, wait, running, remote, tries, delayed } = value as unknown as ItemRecord & {
     message?: FlowMessage;

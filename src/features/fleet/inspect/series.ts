@@ -47,8 +47,8 @@ export async function readSeries(
   const isPartial = read.some(({ since }) => since > start);
   return {
     intervalMs,
-    points: Array.from({ length: slots }, (_, slot) => pointOf(start + slot * intervalMs, bySlot.get(slot) ?? [])),
-    total: pointOf(start, changes),
+    points: Array.from({ length: slots }, (_, slot) => aggregatePoint(start + slot * intervalMs, bySlot.get(slot) ?? [])),
+    total: aggregatePoint(start, changes),
     notes: [...source.unread, ...(isPartial ? ['Work that an earlier release of Skein did is not in the charts.'] : [])],
   };
 }
@@ -69,15 +69,15 @@ async function readChanges(
   const counts = await readTable<flow.Counts>(partition, 'count');
   const accounts = await readTable<flow.Account>(partition, flow.BUDGET_TABLE);
   const heads = await readTable<unknown>(partition, flow.SERIES_TABLE);
-  const headOf = (agent: string): flow.SeriesHead | undefined => heads.get(agent) as flow.SeriesHead | undefined;
+  const seriesHead = (agent: string): flow.SeriesHead | undefined => heads.get(agent) as flow.SeriesHead | undefined;
   const changes = [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
-    const latency = [...headOf(agent)!.latency, ...(heads.get(`${agent}/recent`) as flow.Histogram)];
+    const latency = [...seriesHead(agent)!.latency, ...(heads.get(`${agent}/recent`) as flow.Histogram)];
     const current = { ...samples.at(-1)!, ...counts.get(agent), ...accounts.get(agent)?.total, latency };
     return samples.map((sample, index) => difference(samples[index + 1] ?? current, sample));
   });
   const agents = [...counts.keys()].filter((name) => name !== flow.WHOLE && !flow.isSystemAgent(name) && name === (only ?? name));
-  return { changes, since: Math.max(0, ...agents.map((name) => (heads.has(name) ? (headOf(name)!.since ?? 0) : now))) };
+  return { changes, since: Math.max(0, ...agents.map((name) => (heads.has(name) ? (seriesHead(name)!.since ?? 0) : now))) };
 }
 
 function difference(after: flow.Sample, before: flow.Sample): flow.Sample {
@@ -88,7 +88,7 @@ function difference(after: flow.Sample, before: flow.Sample): flow.Sample {
   return change;
 }
 
-function pointOf(at: number, changes: readonly flow.Sample[]): SeriesPoint {
+function aggregatePoint(at: number, changes: readonly flow.Sample[]): SeriesPoint {
   const sum = (field: (typeof FIELDS)[number]): number => changes.reduce((total, one) => total + one[field], 0);
   const sketch = flow.latencySketch(changes.flatMap(({ latency }) => latency));
   return {

@@ -11,14 +11,14 @@ import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
 import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';
-import { keyFile } from '../../../runtime/embedded/store/host-key.ts';
+import { readPublicKeyFile } from '../../../runtime/embedded/store/host-key.ts';
 import { type EntryProof, proveEntry } from '../../../runtime/embedded/store/proof.ts';
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { searchFile } from '../../../runtime/embedded/store/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
 import { proveEntry as proveStoredEntry, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
-import { FLOW_ROOM, type FlowAgent } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, type FlowAgent } from '../../flow/core/index.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory } from '../names.ts';
 
@@ -90,7 +90,7 @@ export function embeddedPartition(directory: string, realm: string, name: string
     decrypt: (text) => text,
     cipher: null,
     prove: (index) => nextTurn().then(() => proveEntry(path, index)),
-    keys: async () => keyFile(path).split('\n').filter(Boolean),
+    keys: async () => readPublicKeyFile(path).split('\n').filter(Boolean),
     openSearch: () => searchFile(path),
   };
 }
@@ -116,14 +116,14 @@ export function clusterPartition(fleet: string, head: postgres.LocatedHead): Par
         key,
         value: JSON.parse(decrypt(value)) as Json,
       })),
-    ledgerLength: async () => (await postgres.headOf(database, head))?.length ?? 0,
+    ledgerLength: async () => (await postgres.readLedgerHead(database, head))?.length ?? 0,
     entries: async (index, count) =>
       (await postgres.readLedger(database, id, { index, count }))
         .filter(({ header }) => header.length > 0)
         .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
     decrypt,
     cipher: cipher ?? null,
-    prove: async (index) => proveStoredEntry(database, (await postgres.headOf(database, head)) ?? head, index),
+    prove: async (index) => proveStoredEntry(database, (await postgres.readLedgerHead(database, head)) ?? head, index),
     keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
     openSearch: () => postgres.postgresSearch(database, head),
   };
@@ -132,7 +132,7 @@ export function clusterPartition(fleet: string, head: postgres.LocatedHead): Par
 /** Returns null if the flow was never opened. */
 export async function readOutline({ partitions }: FleetSource): Promise<StoredOutline | null> {
   for (const partition of partitions) {
-    const [record] = await partition.records({ room: FLOW_ROOM, table: 'outline', keys: [FLOW_ROOM] });
+    const [record] = await partition.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
     if (record !== undefined) return record.value as unknown as StoredOutline;
   }
   return null;

@@ -1,7 +1,7 @@
 /** Reads the committed states of a fleet's agent (one for each ordering key) from all partitions. */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import { decodeValue } from '../../flow/values.ts';
-import { FLOW_ROOM, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
 import { readState } from '../../flow/state-text.ts';
 import type { FleetSource } from './source.ts';
 
@@ -22,21 +22,21 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
     const owners = new Map<string, StatePart[]>();
     for (let after: string | undefined = prefix; after !== undefined;) {
       // oxlint-disable-next-line no-await-in-loop -- page by page
-      const records = await partition.records({ room: FLOW_ROOM, table: STATE_TABLE, prefix, after, limit: PAGE });
+      const records = await partition.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix, after, limit: PAGE });
       const page = Map.groupBy(records, (record) => record.key.slice(agent.length + 1, record.key.lastIndexOf('\n')));
       // A state can span several records, which must come from one read. A full page therefore leaves its last state to the next
       // page.
       const whole = [...page].slice(0, records.length === PAGE ? -1 : undefined);
-      for (const [lane, parts] of whole)
+      for (const [encodedKey, parts] of whole)
         owners.set(
-          lane,
+          encodedKey,
           parts.map(({ value }) => value as StatePart),
         );
       after = records.length === PAGE ? whole.at(-1)![1].at(-1)!.key : undefined;
     }
-    return Array.from(owners, ([lane, parts]): AgentState => ({
-      key: key ?? (lane === '' || lane.startsWith('#') ? null : (JSON.parse(lane) as Json)),
-      version: sha256Hex(JSON.stringify([agent, lane, parts])),
+    return Array.from(owners, ([encodedKey, parts]): AgentState => ({
+      key: key ?? (encodedKey === '' || encodedKey.startsWith('#') ? null : (JSON.parse(encodedKey) as Json)),
+      version: sha256Hex(JSON.stringify([agent, encodedKey, parts])),
       load: async () => decodeValue(JSON.parse((await readState(partition.blobs, parts, `a state of ${agent}`)).text!) as Json),
     }));
   });

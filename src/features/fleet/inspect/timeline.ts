@@ -3,13 +3,13 @@
  * console. An item is one message at one agent, with the key `<agent>/<message id>`. A message id has 32 characters.
  */
 import { basename } from 'node:path';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM, resumes } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
-import { FLOW_ROOM, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { type Cost, Timeline, type TimelineEvent } from './events.ts';
 import { Facts } from './facts.ts';
-import { type MessageState, OPEN_STATES, rowOfItem } from './rows.ts';
+import { type MessageState, OPEN_STATES, toMessageRow } from './rows.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
 import { withoutEncrypted } from './values.ts';
 
@@ -72,13 +72,13 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
         partition,
         ledger: partition.ledger,
         items:
-          unfinished.size === 0 ? [] : await partition.records({ room: FLOW_ROOM, table: ITEM_TABLE, keys: [...unfinished] }),
-        letters: keys.length === 0 ? [] : await partition.records({ room: HOST_ROOM, table: DEAD_TABLE, keys }),
+          unfinished.size === 0 ? [] : await partition.records({ room: FLOW_ACTOR, table: ITEM_TABLE, keys: [...unfinished] }),
+        letters: keys.length === 0 ? [] : await partition.records({ room: HOST_ACTOR, table: DEAD_TABLE, keys }),
         prunedBefore: await fromHistory<number>((done) => partition.history.prunedBefore(done)),
       };
     }),
   );
-  const open = stored.flatMap(({ items }) => items.flatMap(({ key, value }) => rowOfItem(key, value) ?? []));
+  const open = stored.flatMap(({ items }) => items.flatMap(({ key, value }) => toMessageRow(key, value) ?? []));
   const isOpen = ({ agent, message }: TimelineEvent): boolean => open.some((row) => row.id === message && row.agent === agent);
   const isCancelled = events.some(({ kind }) => kind === 'cancel');
   // When a caller ends, its open calls are withdrawn without a record, so a call that is no longer open counts as ended.
@@ -93,25 +93,25 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   const letters = stored.flatMap((one) =>
     one.letters.map(({ value }) => ({ ledger: one.ledger, letter: value as unknown as DeadLetter })),
   );
-  const callerOf = ({ resume }: DeadLetter): string | undefined => facts.callers.get(resume?.message ?? '')?.key;
-  const itemOf = ({ audience, resume }: DeadLetter): string => `${basename(audience)}/${resume?.message}`;
+  const callerItemKey = ({ resume }: DeadLetter): string | undefined => facts.callers.get(resume?.message ?? '')?.key;
+  const letterItemKey = ({ audience, resume }: DeadLetter): string => `${basename(audience)}/${resume?.message}`;
   const failures = Map.groupBy(
     events.filter(({ status }) => status === 'failed'),
     ({ agent, message }) => `${agent}/${message}`,
   );
-  const causeOf = (letter: DeadLetter): TimelineEvent | undefined => {
-    const own = failures.get(itemOf(letter)) ?? [];
+  const findFailedEvent = (letter: DeadLetter): TimelineEvent | undefined => {
+    const own = failures.get(letterItemKey(letter)) ?? [];
     const step = own.findLast(({ name, position }) => position !== undefined && name === letter.resume?.step);
     const callee =
       step?.kind === 'call'
-        ? letters.find((one) => callerOf(one.letter) === itemOf(letter) && one.letter.type === step.name)
+        ? letters.find((one) => callerItemKey(one.letter) === letterItemKey(letter) && one.letter.type === step.name)
         : undefined;
-    return (callee && causeOf(callee.letter)) ?? step ?? own.at(-1);
+    return (callee && findFailedEvent(callee.letter)) ?? step ?? own.at(-1);
   };
-  const failedCalls = new Set(letters.map(({ letter }) => `${itemOf(letter)} ${letter.resume?.step}`));
+  const failedCalls = new Set(letters.map(({ letter }) => `${letterItemKey(letter)} ${letter.resume?.step}`));
   const deadLetters = letters.map(({ ledger, letter }) => {
     const { key, audience, type, detail } = letter;
-    const cause = { event: causeOf(letter)?.id ?? null, callee: failedCalls.has(`${callerOf(letter)} ${type}`) };
+    const cause = { event: findFailedEvent(letter)?.id ?? null, callee: failedCalls.has(`${callerItemKey(letter)} ${type}`) };
     return { ledger, key, agent: basename(audience), type, detail, resumes: resumes(letter), ...cause };
   });
   const input = [...facts.correlations].find((id) => facts.messages.has(id));
@@ -134,7 +134,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     state: OPEN_STATES.find((state) => open.some((row) => row.state === state)) ?? final,
     awaited: [...new Set(events.flatMap(({ kind, status, name }) => (kind === 'signal' && status === 'waiting' ? [name] : [])))],
     deadLetters,
-    ...labelsOf(facts, facts.messages.has(subject) ? subject : correlation, outline),
+    ...messageLabels(facts, facts.messages.has(subject) ? subject : correlation, outline),
     cost,
     open: stored.flatMap(({ partition, items }) =>
       items.map((one) => ({ partition, key: one.key, record: one.value as unknown as ItemRecord })),
@@ -150,14 +150,14 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
   };
 }
 
-function labelsOf(facts: Facts, id: string, { encrypted = [], users = {} }: StoredOutline): MessageLabels {
+function messageLabels(facts: Facts, id: string, { encrypted = [], users = {} }: StoredOutline): MessageLabels {
   const { orderingKey, view, status = 'null' } = facts.published.get(id) ?? {};
   const { user, data = null } = facts.messages.get(id)?.message ?? {};
-  const textOf = (value: Json): string => (typeof value === 'string' ? value : canonicalJson(value));
-  const secrets = new Set(encrypted.map((name) => textOf((getField(data, name) ?? null) as Json)));
-  const shown = (text: string): string => (secrets.has(text) ? '[encrypted]' : text);
+  const toText = (value: Json): string => (typeof value === 'string' ? value : canonicalJson(value));
+  const secrets = new Set(encrypted.map((name) => toText((getField(data, name) ?? null) as Json)));
+  const mask = (text: string): string => (secrets.has(text) ? '[encrypted]' : text);
   return {
-    key: orderingKey === undefined ? null : shown(textOf(JSON.parse(orderingKey) as Json)),
+    key: orderingKey === undefined ? null : mask(toText(JSON.parse(orderingKey) as Json)),
     user: user === undefined ? null : Object.values(users).some((field) => encrypted.includes(field)) ? '[encrypted]' : user,
     attributes: withoutEncrypted(view?.attributes ?? {}, encrypted) as MessageLabels['attributes'],
     status: withoutEncrypted(JSON.parse(status) as Json, encrypted),

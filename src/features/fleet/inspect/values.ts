@@ -3,7 +3,7 @@
  * loaded whole or left out, never truncated.
  */
 import { type Json, StorageError } from '../../../core/kernel/index.ts';
-import { blobOf } from '../../../core/protocol/index.ts';
+import { referencedBlob } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readableValue } from '../../flow/values.ts';
@@ -25,14 +25,14 @@ export type ShownValue =
   | { readonly state: 'missing'; readonly reason: string };
 
 export function previewValue({ stored, isText }: StoredValue, encrypted: readonly string[]): ShownValue {
-  const blob = blobOf(stored);
+  const blob = referencedBlob(stored);
   const bytes = blob?.bytes ?? Buffer.byteLength(JSON.stringify(stored));
-  return blob !== null || bytes > INLINE_BYTES_MAX ? { state: 'large', bytes } : shown(stored, isText, encrypted);
+  return blob !== null || bytes > INLINE_BYTES_MAX ? { state: 'large', bytes } : toShownValue(stored, isText, encrypted);
 }
 
 export async function loadValue({ stored, blobs, isText }: StoredValue, encrypted: readonly string[]): Promise<ShownValue> {
   try {
-    return shown(await loadPayload(blobs, stored, 'the value'), isText, encrypted);
+    return toShownValue(await loadPayload(blobs, stored, 'the value'), isText, encrypted);
   } catch (error) {
     if (!(error instanceof StorageError)) throw error;
     return { state: 'missing', reason: error.code === 'blob-missing' ? 'it was pruned or deleted' : error.message };
@@ -40,10 +40,10 @@ export async function loadValue({ stored, blobs, isText }: StoredValue, encrypte
 }
 
 export function withoutEncrypted(value: Json, encrypted: readonly string[]): unknown {
-  return shown(value, false, encrypted).json;
+  return toShownValue(value, false, encrypted).json;
 }
 
-function shown(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue & { state: 'shown' } {
+function toShownValue(value: Json, isText: boolean | undefined, encrypted: readonly string[]): ShownValue & { state: 'shown' } {
   const hidden = new Set<string>();
   // Like the encryption itself, this masks every property of that name, also in JSON inside a string.
   const hide = (key: string, part: unknown): unknown => {

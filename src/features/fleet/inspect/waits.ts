@@ -54,11 +54,11 @@ export async function explainWaits(
     for (const { behind = [], ...cause } of await reader.causes(item))
       waits.push({
         agent: item.record.agent,
-        message: idOf(item),
+        message: itemMessageId(item),
         name: '',
         until: null,
         ...cause,
-        behind: [...new Set(behind.map(idOf))].slice(0, BEHIND_MAX),
+        behind: [...new Set(behind.map(itemMessageId))].slice(0, BEHIND_MAX),
       });
   if (open.length > EXPLAINED_MAX)
     reader.notes.add(`Waits are explained for the oldest ${EXPLAINED_MAX} of ${open.length} unfinished messages.`);
@@ -114,7 +114,7 @@ class WaitReader {
     });
     const callees = this.#history.open.filter(({ record }) => record.caller?.key === item.key);
     for (const [name, behind] of Map.groupBy(callees, ({ record }) => record.caller!.name ?? record.type))
-      causes.push({ kind: 'call', name, behind, reason: `Waits for ${counted(behind.length, 'call')} of ${name}` });
+      causes.push({ kind: 'call', name, behind, reason: `Waits for ${pluralize(behind.length, 'call')} of ${name}` });
     if (item.record.awaitsCallees === true) causes.push({ kind: 'call', reason: 'Waits for its cancelled calls to stop' });
     return causes;
   }
@@ -129,11 +129,11 @@ class WaitReader {
       return { kind: 'concurrency', reason: "Waits for its turn within the concurrency of its caller's callAll" };
     if (wait === 'approval') {
       const { name = '', detail = '' } =
-        this.#history.events.findLast(({ kind, message }) => kind === 'approval' && message === idOf(item)) ?? {};
+        this.#history.events.findLast(({ kind, message }) => kind === 'approval' && message === itemMessageId(item)) ?? {};
       return { kind: 'approval', name, reason: `Waits for approval${detail && `: ${detail}`}` };
     }
     if (tries.length === 0 || until <= this.#fleet.now) return null;
-    return { kind: 'retry', until, reason: `Waits to retry after ${counted(tries.length + unlisted, 'failed attempt')}` };
+    return { kind: 'retry', until, reason: `Waits to retry after ${pluralize(tries.length + unlisted, 'failed attempt')}` };
   }
 
   /** The first limit that keeps the item in the queue. */
@@ -148,16 +148,16 @@ class WaitReader {
     const earlier = sameKey.filter((one) => one.record.order < record.order);
     if (earlier.length > 0 && record.run === undefined) {
       const why = order === 'all' ? `, because ${agent} handles all in order` : ' with the same key';
-      return { kind: 'key', behind: earlier, reason: `Waits behind ${counted(earlier.length, 'earlier message')}${why}` };
+      return { kind: 'key', behind: earlier, reason: `Waits behind ${pluralize(earlier.length, 'earlier message')}${why}` };
     }
     if (record.permit === 'asked') return this.#keyLimit(item, others);
     const blocked = this.#budget(item) ?? this.#breaker(item) ?? this.#backpressure(agent);
     if (blocked !== null) return blocked;
     const running = others.filter((one) => one.record.running);
     const ahead = others.filter(
-      (one) => !one.record.running && one.record.wait === undefined && inQueueOrder(one, item) < 0,
+      (one) => !one.record.running && one.record.wait === undefined && compareQueueOrder(one, item) < 0,
     ).length;
-    const place = ahead === 0 ? '' : `, with ${counted(ahead, 'queued message')} ahead`;
+    const place = ahead === 0 ? '' : `, with ${pluralize(ahead, 'queued message')} ahead`;
     if (running.length >= (concurrency ?? Infinity))
       return {
         kind: 'concurrency',
@@ -167,7 +167,7 @@ class WaitReader {
     if (rateLimit === undefined || record.wait === 'resumed') return { kind: 'queue', reason: `Queued for ${agent}${place}` };
     // A cluster does not store when the agent last started a message, so assume now.
     const last = (await readTable<{ readonly at: number }>(partition, flow.RATE_TABLE, agent)).get(agent)?.at ?? this.#fleet.now;
-    const until = this.#future(last + ((ahead + 1) * rateLimit.perMs) / rateLimit.max);
+    const until = this.#ifFuture(last + ((ahead + 1) * rateLimit.perMs) / rateLimit.max);
     return { kind: 'rate-limit', until, reason: `Waits for the rate limit of ${agent}, ${formatRate(rateLimit)}${place}` };
   }
 
@@ -188,14 +188,14 @@ class WaitReader {
     };
     const account = budget && (await read<flow.KeyAccount>(flow.KEY_BUDGET_TABLE));
     const held = behind.flatMap(({ record }) => record.allowance ?? []);
-    if (budget !== undefined && flow.allowanceOf(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, held, 1, wanted) === null)
+    if (budget !== undefined && flow.computeAllowance(budget, account?.used ?? { tokens: 0, nanoUsd: 0 }, held, 1, wanted) === null)
       return { kind: 'budget', behind, ...this.#renewal(`the budget for each ${key}`, budget) };
     if (rateLimit === undefined) return { kind: 'queue', reason: `Queued for ${agent}` };
     const next =
-      ((await read<number>(flow.KEY_RATE_TABLE)) ?? 0) - ((flow.burstOf(rateLimit) - 1) * rateLimit.perMs) / rateLimit.max;
+      ((await read<number>(flow.KEY_RATE_TABLE)) ?? 0) - ((flow.burstSize(rateLimit) - 1) * rateLimit.perMs) / rateLimit.max;
     return {
       kind: 'rate-limit',
-      until: this.#future(next),
+      until: this.#ifFuture(next),
       reason: `Waits for the rate limit for each ${key}, ${formatRate(rateLimit)}`,
     };
   }
@@ -207,13 +207,13 @@ class WaitReader {
       ['the fleet', this.#fleet.overview.status.budget],
     ] as const;
     for (const [owner, account] of accounts)
-      if (account?.limit != null && !flow.hasRoom(account, reserve))
+      if (account?.limit != null && !flow.canAfford(account, reserve))
         return { kind: 'budget', ...this.#renewal(`the budget of ${owner}`, account.limit) };
     return null;
   }
 
   #renewal(what: string, { usd, tokens, perMs }: flow.Budget): Pick<Wait, 'reason' | 'until'> {
-    const limit = [usd != null && `$${usd}`, tokens != null && counted(tokens, 'token')].filter(Boolean).join(' and ');
+    const limit = [usd != null && `$${usd}`, tokens != null && pluralize(tokens, 'token')].filter(Boolean).join(' and ');
     const reason = `Waits for room in ${what}, ${limit}`;
     if (perMs === undefined) return { reason: `${reason}, which does not renew`, until: null };
     return { reason: `${reason} per ${formatDuration(perMs)}`, until: (Math.floor(this.#fleet.now / perMs) + 1) * perMs };
@@ -265,20 +265,20 @@ class WaitReader {
     return this.#fleet.overview.status.agents.find(({ name }) => name === agent);
   }
 
-  #future(time: number): number | null {
+  #ifFuture(time: number): number | null {
     return time > this.#fleet.now ? Math.ceil(time) : null;
   }
 }
 
-function inQueueOrder({ record: a }: OpenItem, { record: b }: OpenItem): number {
+function compareQueueOrder({ record: a }: OpenItem, { record: b }: OpenItem): number {
   return (b.priority ?? 0) - (a.priority ?? 0) || a.at - b.at || a.order - b.order;
 }
 
-function idOf({ key }: OpenItem): string {
+function itemMessageId({ key }: OpenItem): string {
   return key.slice(-32);
 }
 
-function counted(count: number, noun: string): string {
+function pluralize(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 

@@ -5,7 +5,7 @@
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { messageOf, StorageError } from '../../../core/kernel/index.ts';
+import { errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import { NewerStoreError } from '../../../core/ports/store.ts';
 import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
 
@@ -36,7 +36,7 @@ export function queryBacklog<Row>(home: string, path: string, text: string, valu
     return database.prepare(text).all(Object.fromEntries(values.map((value, i) => [`$${i + 1}`, value]))) as Row[];
   } catch (error) {
     if (error instanceof NewerStoreError) throw error;
-    throw new StorageError(`the queued messages in ${path} cannot be read or written: ${messageOf(error)}`, { cause: error });
+    throw new StorageError(`the queued messages in ${path} cannot be read or written: ${errorMessage(error)}`, { cause: error });
   } finally {
     database?.close();
   }

@@ -60,9 +60,9 @@ export class Program {
       clearTimeout(drainTimer);
       if (child.pid !== undefined) await unwatch(child.pid);
       if (failure !== null) return notStarted(failure, cwd);
-      const said = stderr.toString().trim();
+      const stderrTail = stderr.toString().trim();
       const how = signal === null ? `exited with code ${code}` : `was killed by ${signal}`;
-      return { code, text: said === '' ? how : `${how}: ${said}`, isMisconfigured: false };
+      return { code, text: stderrTail === '' ? how : `${how}: ${stderrTail}`, isMisconfigured: false };
     });
   }
 

@@ -19,17 +19,17 @@ export function spawnWatched<C extends ChildProcess>(start: () => C): C {
     if (child.pid !== undefined) groups.add(child.pid);
     return child;
   } finally {
-    void report();
+    void sendGroupList();
   }
 }
 
 /** Stops watching a group. If it was the last one, resolves once the reaper has exited. */
 export function unwatch(group: number): Promise<void> {
   groups.delete(group);
-  return report();
+  return sendGroupList();
 }
 
-async function report(): Promise<void> {
+async function sendGroupList(): Promise<void> {
   const current = reaper;
   current?.stdin?.write(`${[...groups].join(' ')}\n`);
   if (current === null || groups.size > 0) return;
@@ -46,7 +46,7 @@ function startReaper(): ChildProcess {
   child.once('close', (_code, signal) => {
     if (reaper !== child) return;
     reaper = signal === null ? null : startReaper();
-    void report();
+    void sendGroupList();
   });
   child.unref();
   (child.stdin as Socket | null)?.unref();

@@ -4,7 +4,7 @@
  * spans.
  */
 import { randomUUID } from 'node:crypto';
-import { canonicalJson, type Json, messageOf, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Json, errorMessage, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { failWith, type Span, startSpan } from '../../../platform/tracing/spans.ts';
@@ -76,7 +76,7 @@ export class MeshAccounts {
       if (shortage !== null) stop(shortage);
       return true;
     } catch (error) {
-      this.#warn(`the spending ${JSON.stringify(spend)} of ${id} was not recorded: ${messageOf(error)}`);
+      this.#warn(`the spending ${JSON.stringify(spend)} of ${id} was not recorded: ${errorMessage(error)}`);
       stop('what its members have spent could not be recorded');
       return false;
     }
@@ -167,7 +167,7 @@ export class MeshAccounts {
     this.#writes.add(
       storeReport(this.#fleet.name, this.#place, replied).then(
         ({ entry, blob }) => this.#write(replied.id, entry, blob),
-        (error: unknown) => this.#warn(`the members' replies in ${replied.id} were not signed: ${messageOf(error)}`),
+        (error: unknown) => this.#warn(`the members' replies in ${replied.id} were not signed: ${errorMessage(error)}`),
       ),
     );
   }
@@ -196,7 +196,7 @@ export class MeshAccounts {
     try {
       await this.#send(id, { entry, ...(blob !== undefined && { blob }) });
     } catch (error) {
-      this.#warn(`${JSON.stringify(entry)} was not recorded: ${messageOf(error)}`);
+      this.#warn(`${JSON.stringify(entry)} was not recorded: ${errorMessage(error)}`);
     }
   }
 

@@ -7,7 +7,7 @@ import type { Acting } from '../../flow/actions.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { Driver } from './driver.ts';
 import { AGENT_LABEL } from './member-info.ts';
-import { Runner } from './runner.ts';
+import { ActionRunner } from './runner.ts';
 import type { Sector } from './sector.ts';
 
 const SPIN_LIMIT_MS = 5_000;
@@ -23,24 +23,24 @@ export function hostAgent(sector: Sector, agent: string, acting: Acting, node: s
   const { clock, guard } = sector;
   const warn = (detail: string): void => sector.warn(detail);
   const joined = Promise.withResolvers<void>();
-  let awaited = instances ?? 1;
-  const runner = new Runner({
-    handlers: sector.spending.reports.awaitedBy(handlers),
+  let pendingJoins = instances ?? 1;
+  const runner = new ActionRunner({
+    handlers: sector.spending.reports.wrapHandlers(handlers),
     actions,
     clock,
     spinLimitMs,
     warn,
     spend: sector.spending.reports.add,
     report: (input) => driver.handle(input),
-    vetoOf({ id, action, payload }) {
-      const reason = guard.vetoOf({ id, type: action, payload })(agent);
+    checkVetoes({ id, action, payload }) {
+      const reason = guard.createVeto({ id, type: action, payload })(agent);
       return reason === null ? null : () => reason;
     },
   });
   const perform = (effect: HostEffect): void => {
     if (effect.type === 'send') link.send(effect.frame);
     else if ('operation' in effect) runner.perform(effect);
-    else if ((awaited -= effect.names.length) <= 0) joined.resolve();
+    else if ((pendingJoins -= effect.names.length) <= 0) joined.resolve();
   };
   const driver: Driver<HostInput, HostEffect> = new Driver(
     new MemberHost({ incarnation: randomUUID() }),

@@ -60,7 +60,7 @@ export const CASCADE_RULES: OptionRules<CascadeOptions> = {
   idempotencyKey: is.matching(/^[^\p{C}]{1,190}$/u, '1 to 190 printable characters'),
 };
 
-export function meshOver(
+export function meshFromTransport(
   send: (request: MeshRequest, signal?: AbortSignal) => Promise<unknown>,
   gather: GatherMethod,
   findExhausted?: () => Promise<string | null>,
@@ -73,8 +73,8 @@ export function meshOver(
   ): Promise<ActResult> => {
     checkOptions<ActOptions>('act', options, ACT_RULES);
     const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, ...others } = options;
-    const how = JSON.parse(JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at })) as Partial<ActRequest>;
-    const request = { ...how, id, action, quorum, payload: acceptPayload(payload, action, contract) };
+    const serialized = JSON.parse(JSON.stringify({ ...others, at: at instanceof Date ? at.getTime() : at })) as Partial<ActRequest>;
+    const request = { ...serialized, id, action, quorum, payload: acceptPayload(payload, action, contract) };
     signal?.throwIfAborted();
     try {
       return (await unlessAborted(
@@ -91,7 +91,7 @@ export function meshOver(
     const { runCascade } = await import('./cascade.ts');
     return runCascade(type, options, {
       findExhausted,
-      act: (how) => act(type, null, payload, how),
+      act: (serialized) => act(type, null, payload, serialized),
       members: () => send({ op: 'mesh', do: 'members' }, options.signal) as Promise<readonly MeshMember[]>,
       hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,
     });

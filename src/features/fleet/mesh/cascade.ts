@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
-import { countOf } from '../../mesh/gather/tally.ts';
+import { amountToCount } from '../../mesh/gather/tally.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadePhase, CascadeResult, MemberSelector, MeshMember } from './types.ts';
 
 interface CascadeMesh {
@@ -24,10 +24,10 @@ interface Phase {
   readonly quorum: number;
   readonly windowMs?: number;
   /** Chooses among the members that no earlier phase has invited. */
-  readonly pick: (left: readonly MeshMember[]) => readonly MeshMember[];
+  readonly pick: (remaining: readonly MeshMember[]) => readonly MeshMember[];
 }
 
-const all: Phase['pick'] = (left) => left;
+const all: Phase['pick'] = (remaining) => remaining;
 const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly Phase[]>> = {
   parallel: [{ name: 'members', quorum: 0.9, windowMs: 1000, pick: all }],
   wave: [
@@ -36,7 +36,7 @@ const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly 
       name: 'clusters',
       quorum: 0.95,
       windowMs: 200,
-      pick: (left) => left.filter(({ role }) => role === 'lead'),
+      pick: (remaining) => remaining.filter(({ role }) => role === 'lead'),
     },
     { name: 'members', quorum: 0.95, windowMs: 200, pick: all },
   ],
@@ -44,7 +44,7 @@ const PHASES: Readonly<Record<NonNullable<CascadeOptions['strategy']>, readonly 
     ...Object.entries({ D: 0.99, C: 0.98, B: 0.95, A: 0.9, E: 0.85 }).map(([name, quorum]): Phase => ({
       name: `class ${name}`,
       quorum,
-      pick: (left) => left.filter((member) => member.class === name),
+      pick: (remaining) => remaining.filter((member) => member.class === name),
     })),
     { name: 'others', quorum: 0.85, pick: all },
   ],
@@ -67,13 +67,13 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   if (last >= PHASES[strategy].length)
     throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
   const available = (await mesh.members()).filter(({ actions, state }) => state === 'up' && actions.includes(type));
-  let left = selectMembers(available, options);
-  const present = new Set(left.flatMap(namesOf));
+  let remaining = selectMembers(available, options);
+  const present = new Set(remaining.flatMap(selectorNames));
   const absent = named?.find((name) => !present.has(name));
   if (last < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
   // A phase invites members by name, and a name is unique only on its node, so reject an ambiguous selection.
-  if (left.length > 0 && selectMembers(available, { ...shared, members: left.map(({ name }) => name) }).length > left.length)
+  if (remaining.length > 0 && selectMembers(available, { ...shared, members: remaining.map(({ name }) => name) }).length > remaining.length)
     throw new InvalidOptionError('cascade: members outside these sectors or clusters have the same names: select them by labels');
   const phases: CascadePhase[] = [];
   // Members on nodes that did not report. They may have committed, so no later phase invites them.
@@ -81,7 +81,7 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
   const stopped = (overBudget: string): CascadeResult => ({
     completed: false,
     phases,
-    skipped: left.map(({ name }) => name),
+    skipped: remaining.map(({ name }) => name),
     overBudget,
   });
   // Once a phase has run, an exhausted budget is returned as a result. Rejecting would hide the phases that have committed.
@@ -90,7 +90,7 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
     throw error;
   };
   for (const [index, { name, pick, ...own }] of PHASES[strategy].entries()) {
-    const members = [...new Set(pick(left.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
+    const members = [...new Set(pick(remaining.filter((member) => !uncertain.has(member.name))).map((member) => member.name))];
     if (index <= last ? begun[index] !== true : members.length === 0) continue;
     // oxlint-disable-next-line no-await-in-loop -- after what the last phase has spent
     const overBudget = index > last && phases.length > 0 ? await mesh.findExhausted?.() : null;
@@ -107,14 +107,14 @@ export async function runCascade(type: string, options: CascadeOptions, mesh: Ca
       })
       .catch(unlessOverBudget);
     if (result === null) return stopped('the budget of the fleet is exhausted');
-    const reached = result.decision === 'commit' && result.counts.committed >= countOf(quorum, result.counts.invited);
+    const reached = result.decision === 'commit' && result.counts.committed >= amountToCount(quorum, result.counts.invited);
     phases.push({ name, reached, result });
     const listed = new Set(result.members.map((member) => member.name));
-    left = left.filter((member) => !listed.has(member.name));
-    for (const member of left) if (result.unreachable.includes(member.node ?? 'local')) uncertain.add(member.name);
+    remaining = remaining.filter((member) => !listed.has(member.name));
+    for (const member of remaining) if (result.unreachable.includes(member.node ?? 'local')) uncertain.add(member.name);
     if (!reached && strategy === 'wave') break;
   }
-  const skipped = left.map(({ name }) => name);
+  const skipped = remaining.map(({ name }) => name);
   return { completed: phases.length > 0 && skipped.length === 0 && phases.every(({ reached }) => reached), phases, skipped };
 }
 
@@ -122,18 +122,18 @@ function selectMembers(members: readonly MeshMember[], { members: names, labels 
   const [named, wanted] = [new Set(names), Object.entries(labels)];
   return members.filter(
     (member) =>
-      (named.size === 0 || namesOf(member).some((name) => named.has(name))) &&
+      (named.size === 0 || selectorNames(member).some((name) => named.has(name))) &&
       wanted.every(([key, value]) => member.labels[key] === value),
   );
 }
 
 /** The names that select a member: its own, and those of its cluster, its sector and the agent that it is an instance of. */
-export function namesOf({ name, kind, cluster, sector }: MeshMember): string[] {
+export function selectorNames({ name, kind, cluster, sector }: MeshMember): string[] {
   return [name, cluster, sector, kind === 'agent' ? name.split(/[.@]/)[0] : undefined].filter((one) => one !== undefined);
 }
 
-function oneOfEachSector(left: readonly MeshMember[]): MeshMember[] {
-  return [...Map.groupBy(left, ({ sector }) => sector).values()].map(
+function oneOfEachSector(remaining: readonly MeshMember[]): MeshMember[] {
+  return [...Map.groupBy(remaining, ({ sector }) => sector).values()].map(
     (members) => members.find(({ role }) => role === 'lead') ?? members[0]!,
   );
 }

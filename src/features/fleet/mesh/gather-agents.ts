@@ -5,13 +5,13 @@
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
-import { type FlowClient, type Input, keyOfName } from '../../flow/client.ts';
+import { type FlowClient, type Input, idempotencyKeyForName } from '../../flow/client.ts';
 import { newId } from '../../flow/real-time.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import type { Cleanups } from './gather-client.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import type { Charge } from '../../flow/core/budgets.ts';
-import { idOfName } from '../../flow/send-options.ts';
+import { deriveMessageId } from '../../flow/send-options.ts';
 import type { HandlerOperation } from './handler-methods.ts';
 
 /** Submits messages to the agents. It is the flow of an embedded fleet, or the router of a cluster. */
@@ -45,8 +45,8 @@ export function agentTarget(
     const { agent: from, user, correlation } = durable;
     const name = callName(durable.id, to, calls++);
     return {
-      id: idOfName(name),
-      idempotencyKey: keyOfName(name)!,
+      id: deriveMessageId(name),
+      idempotencyKey: idempotencyKeyForName(name)!,
       causation: correlation,
       options: { name, from, to, ...(user && { user }) },
     };

@@ -2,9 +2,9 @@
  * The serving side of a gather (a scatter-gather request) that runs in another process. A session calls the local members on its
  * behalf, and buffers the outcomes until the caller polls for them. `gather-wire.ts` defines the protocol.
  */
-import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
+import { CancelledError, errorMessage } from '../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../../platform/gather-types.ts';
-import { fitting } from '../partition/requests.ts';
+import { takeBatch } from '../partition/requests.ts';
 import type { CallOutcome, SessionRequest } from './gather-wire.ts';
 
 /** How long a poll waits for an outcome. It is short, because the polls of one client share a few connections. */
@@ -65,7 +65,7 @@ export class GatherSession {
     };
     this.#targets[member]!.call(abort.signal).then(
       (value) => end({ call, value }),
-      (error: unknown) => end({ call, error: messageOf(error) }),
+      (error: unknown) => end({ call, error: errorMessage(error) }),
     );
   }
 
@@ -78,6 +78,6 @@ export class GatherSession {
       await promise;
       clearTimeout(timer);
     }
-    return fitting(this.#outcomes);
+    return takeBatch(this.#outcomes);
   }
 }

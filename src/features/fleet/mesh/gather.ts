@@ -65,7 +65,7 @@ export class FleetGathers {
     if (cluster !== undefined && request.node !== null && request.node !== cluster.name)
       return this.#askNode(request.node, request, this.#closed.signal);
     const session = this.#sessions.get(request.session);
-    if (session === undefined) throw lost(request.node);
+    if (session === undefined) throw sessionLostError(request.node);
     const answer = await session.answer(request);
     if (request.do === 'close') await this.#recorded();
     return answer;
@@ -118,27 +118,27 @@ export class FleetGathers {
   }
 
   /** Lists the targets of a gather. With `isLocal`, it leaves out the agents and the members of other nodes. */
-  async #targets(asked: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTarget[]> {
+  async #targets(original: GatherRequest, isLocal: boolean, ended: AbortSignal, durable?: DurableGather): Promise<GatherTarget[]> {
     const { agents, joined } = this.#options;
-    const { type } = asked;
+    const { type } = original;
     const offering = agents.filter(({ offers }) => offers.some((one) => one.type === type));
     const contract = offering[0]?.offers.find((one) => one.type === type);
-    const request = contract === undefined ? asked : { ...asked, data: acceptPayload(asked.data, type, contract) };
+    const request = contract === undefined ? original : { ...original, data: acceptPayload(original.data, type, contract) };
     const [{ agentTarget }, { checkAdmission, joinedTargets }, accounts] = await Promise.all([
       import('./gather-agents.ts'),
       import('./gather-members.ts'),
       this.#options.accounts(),
     ]);
     if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
-    const [flow, callable, elsewhere] = await Promise.all([
+    const [flow, callable, remoteMembers] = await Promise.all([
       this.#options.flow,
       joinedTargets(joined, accounts, request, contract, ended),
       isLocal ? [] : this.#otherNodes(request, ended),
     ]);
-    const here = accounts.attestGather(request, callable, ended);
-    if (isLocal) return here;
+    const localTargets = accounts.attestGather(request, callable, ended);
+    if (isLocal) return localTargets;
     const own = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
-    const targets = [...own, ...here, ...elsewhere];
+    const targets = [...own, ...localTargets, ...remoteMembers];
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     return accounts.observeGather(request, targets, ended);
   }
@@ -166,16 +166,16 @@ export class FleetGathers {
   /** Sends a request to another node, and waits for as long as that node has its lease. */
   async #askNode(node: string, request: GatherWireRequest, signal: AbortSignal): Promise<unknown> {
     for (;;) {
-      const asked = await this.#options.cluster!.ask({ node }, { verb: 'fleet', request }, { timeoutMs: Infinity, signal });
-      if (!asked.ok) throw lost(node); // the node is starting or stopping
-      const answer = asked as unknown as FleetAnswer;
+      const reply = await this.#options.cluster!.ask({ node }, { verb: 'fleet', request }, { timeoutMs: Infinity, signal });
+      if (!reply.ok) throw sessionLostError(node); // the node is starting or stopping
+      const answer = reply as unknown as FleetAnswer;
       if ('value' in answer) return answer.value;
       if ('error' in answer) throw decodeError(answer.error);
     }
   }
 }
 
-function lost(node: string | null): SkeinError {
+function sessionLostError(node: string | null): SkeinError {
   const where = node === null ? 'the fleet' : `the node ${node}`;
   return new SkeinError('lost', `the call was lost: ${where} has stopped or restarted, or has not heard from the caller`);
 }

@@ -5,10 +5,10 @@
 import { join } from 'node:path';
 import type { PolicyAction, SelectiveGate } from '../../../core/governance/index.ts';
 import { ruleGate } from '../../../core/host/index.ts';
-import { type Json, messageOf } from '../../../core/kernel/index.ts';
+import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../../platform/host-address.ts';
 import { CannotStart } from '../../../platform/open-host.ts';
-import { gateInForce } from '../../../platform/policy/policy.ts';
+import { openActiveGate } from '../../../platform/policy/policy.ts';
 import { withAncestors } from '../../../core/protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../../core/protocol/index.ts';
 import { HaltRegister, PolicyFiles, watchHalts } from '../../../runtime/embedded/index.ts';
@@ -18,7 +18,7 @@ import { agentAddress, operationCaller } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 
 /** What a member is asked to do: an action or a gather, with the operation's id and the contract's type. */
-export interface Deed {
+export interface MemberTask {
   readonly id: string;
   readonly type: string;
   readonly payload: Json;
@@ -38,7 +38,7 @@ export class MemberGuard {
 
   /** @throws CannotStart if the active policy cannot be read. */
   constructor({ name, agents, inputs, outputs, policy }: FleetDefinition, home: string, hasLease: () => boolean) {
-    const active = gateInForce(new PolicyFiles(home), ruleGate([]), () => []);
+    const active = openActiveGate(new PolicyFiles(home), ruleGate([]), () => []);
     if (!active.ok) throw new CannotStart(active.problem);
     const address = hostAddress(FLOW_REALM, name);
     const own = fleetRestriction({ name, address, agents: agents.map(({ plan }) => plan), inputs, outputs, restriction: policy });
@@ -53,27 +53,27 @@ export class MemberGuard {
   }
 
   /** Returns the check for one operation. It reads the halts once, for all members that are checked at this instant. */
-  vetoOf(deed: Deed): Veto {
+  createVeto(task: MemberTask): Veto {
     const halts = this.#haltsInForce();
     if (typeof halts === 'string') return () => halts;
-    const haltOf = (scopes: readonly string[]): string | undefined =>
+    const findHalt = (scopes: readonly string[]): string | undefined =>
       scopes.map((scope) => halts.get(scope)).find((found) => found !== undefined);
-    const ofFleet = haltOf(this.#fleetScopes);
-    if (ofFleet !== undefined) return () => ofFleet;
-    const scopesOf = (name: string): string[] => [
+    const fleetHalt = findHalt(this.#fleetScopes);
+    if (fleetHalt !== undefined) return () => fleetHalt;
+    const memberScopes = (name: string): string[] => [
       `agent/${name}`,
       `agent/${this.#fleet}:${name}`,
       ...(this.#agentScopes.get(name) ?? []),
     ];
-    const caller = operationCaller(deed.id)?.agent;
-    const ofCaller = caller === undefined ? undefined : haltOf(scopesOf(caller));
-    if (ofCaller !== undefined) return () => ofCaller;
+    const caller = operationCaller(task.id)?.agent;
+    const callerHalt = caller === undefined ? undefined : findHalt(memberScopes(caller));
+    if (callerHalt !== undefined) return () => callerHalt;
     const sender = caller === undefined ? `fleet:${this.#fleet}` : agentAddress(this.#fleet, caller);
     // Caches the last result, since the instances of an agent are checked consecutively.
     let last: readonly [name: string, veto: string | null] = ['', null];
     return (name) => {
       if (name !== last[0])
-        last = [name, (halts.size > 0 ? haltOf(scopesOf(name)) : null) ?? this.#objection(sender, name, deed)];
+        last = [name, (halts.size > 0 ? findHalt(memberScopes(name)) : null) ?? this.#checkPolicies(sender, name, task)];
       return last[1];
     };
   }
@@ -95,7 +95,7 @@ export class MemberGuard {
         halt: ({ scope }) =>
           [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
         left: () => [],
-        blind() {}, // `vetoOf` detects an unreadable halt log itself
+        blind() {}, // `createVeto` detects an unreadable halt log itself
       },
     );
   }
@@ -112,7 +112,7 @@ export class MemberGuard {
       if (!this.#hasLease() || this.#halts.heardAgo >= LEASE_LIFE) return 'its node has no lease';
       return new Map(found.toReversed().map(({ level, order }) => [order.scope, `${order.scope} is ${level}`]));
     } catch (error) {
-      return messageOf(error);
+      return errorMessage(error);
     }
   }
 
@@ -120,7 +120,7 @@ export class MemberGuard {
    * Checks the policies for the message and for the handler's effect, as a flow does before a handler starts. A required approval
    * counts as a denial, because an action cannot wait for one.
    */
-  #objection(sender: string, name: string, { id, type, payload }: Deed): string | null {
+  #checkPolicies(sender: string, name: string, { id, type, payload }: MemberTask): string | null {
     for (const gate of this.#gates)
       for (const kind of ['message', 'effect'] as const) {
         const scope = { kind, name: kind === 'message' ? type : `flow.${name}` };
@@ -131,20 +131,20 @@ export class MemberGuard {
             ? { principal: sender, input: payload }
             : { principal: resource, input: { message: { type, data: payload } } };
         const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
-        const objection = objectionOf(gate, { ...scope, ...asked, ...common });
+        const objection = policyDenial(gate, { ...scope, ...asked, ...common });
         if (objection !== null) return objection;
       }
     return null;
   }
 }
 
-function objectionOf(gate: SelectiveGate, action: PolicyAction): string | null {
+function policyDenial(gate: SelectiveGate, action: PolicyAction): string | null {
   try {
     const decision = gate.decide(action);
     if (decision.verdict === 'allow') return null;
     if (decision.verdict === 'ask') return `a policy requires an approval, which a member cannot wait for: ${decision.why}`;
     return `a policy forbids it: ${(decision.verdict === 'deny' ? decision.policies?.join(', ') : undefined) ?? decision.reason}`;
   } catch (error) {
-    return `the policy could not be evaluated: ${messageOf(error)}`;
+    return `the policy could not be evaluated: ${errorMessage(error)}`;
   }
 }

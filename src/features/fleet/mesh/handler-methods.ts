@@ -63,9 +63,9 @@ const MeshCall: Contract<Request> = defineContract(
 export const gatheredContracts: Map<string, Contract> = new Map();
 
 const RULES = {
-  act: storable(ACT_RULES),
-  cascade: storable(CASCADE_RULES),
-  gather: storable({ ...GATHER_RULES, agreeOn: is.text }),
+  act: handlerOptionRules(ACT_RULES),
+  cascade: handlerOptionRules(CASCADE_RULES),
+  gather: handlerOptionRules({ ...GATHER_RULES, agreeOn: is.text }),
 };
 
 export function meshMethods({ call, message }: AgentContext, caller: string): Pick<AgentContext, Request['kind']> {
@@ -146,7 +146,7 @@ function summarize({
 }
 
 /** The option rules for a handler's call: without the options that a handler may not pass, and with `reserve`. */
-function storable(rules: object): OptionRules {
+function handlerOptionRules(rules: object): OptionRules {
   return Object.fromEntries(
     Object.entries({ ...rules, reserve: findInvalidReserve }).filter(
       ([name]) => !['signal', 'idempotencyKey', 'local'].includes(name),

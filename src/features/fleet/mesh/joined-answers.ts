@@ -3,11 +3,11 @@
  * to the node.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { CancelledError, messageOf } from '../../../core/kernel/index.ts';
+import { CancelledError, errorMessage } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { AnswerContext, JoinMeshOptions } from './join-types.ts';
 import type { AskLine, ClientLine } from './member-lines.ts';
-import { frozen, received } from './runner.ts';
+import { freezePayload, acceptRemotePayload } from './runner.ts';
 import { acceptSpend } from '../../flow/usage.ts';
 import type { SpendReports } from './spend-reports.ts';
 
@@ -33,13 +33,13 @@ export class JoinedAnswers {
       this.#open.set(call, controller);
       const ctx = { member, type, idempotencyKey: id, signal: controller.signal, spend };
       const work = async (): Promise<ClientLine> => {
-        const answer = await this.#options.answer!((data ??= frozen(received(contract, payload))), ctx);
+        const answer = await this.#options.answer!((data ??= freezePayload(acceptRemotePayload(contract, payload))), ctx);
         // Do not parse the answer with the contract here. The fleet and the caller do, and a transformation would be applied once
         // too often.
         return { type: 'answer', call, value: acceptPayload(answer ?? null, `the answer of ${member}`) };
       };
       void work()
-        .catch((error: unknown): ClientLine => ({ type: 'answer', call, error: messageOf(error) }))
+        .catch((error: unknown): ClientLine => ({ type: 'answer', call, error: errorMessage(error) }))
         .then((line) => (this.#reports.hasUnsent ? nextTurn(line) : line)) // lets the report of its cost be sent first
         .then((line) => !controller.signal.aborted && this.#open.delete(call) && this.#send(line));
     }

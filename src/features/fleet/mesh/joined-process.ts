@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { guarded } from '../../flow/describe.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { systemClock } from './alarm.ts';
@@ -15,8 +15,8 @@ import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';
 import { JoinedAnswers } from './joined-answers.ts';
 import { readLines, writeLine } from './lines.ts';
 import { offerLabels } from './member-info.ts';
-import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, takenText } from './member-lines.ts';
-import { Runner } from './runner.ts';
+import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
+import { ActionRunner } from './runner.ts';
 import { SpendReports } from './spend-reports.ts';
 
 const RETRY_MS = 200;
@@ -30,7 +30,7 @@ export class JoinedProcess {
   readonly #locate: () => string | number;
   readonly #id = randomUUID();
   readonly #driver: Driver<HostInput, HostEffect>;
-  readonly #runner: Runner;
+  readonly #runner: ActionRunner;
   readonly #answers: JoinedAnswers;
   readonly #onError: (error: Error) => void;
   /** Why the node has forbidden members to act (a halt or a policy), by run of an action and then by member. */
@@ -50,7 +50,7 @@ export class JoinedProcess {
       new Promise<void>((confirm) => {
         const line = { type: 'spend', ...batch } as const;
         this.#unconfirmed.set(batch.key, { line, confirm });
-        if (this.#isWelcome) this.#sendInTurn(line);
+        if (this.#isWelcome) this.#sendBatched(line);
       }),
   );
   readonly #taken = new Set<string>();
@@ -66,14 +66,14 @@ export class JoinedProcess {
     this.#onError =
       guarded('onError of joinMesh', options.onError) ?? ((error) => process.emitWarning(error.message, 'SkeinWarning'));
     this.#driver = new Driver(new MemberHost({ incarnation: this.#id }), clock, (effect) => this.#perform(effect), 'exact');
-    this.#answers = new JoinedAnswers(options, this.#reports, (line) => this.#sendInTurn(line));
-    this.#runner = new Runner({
-      handlers: this.#reports.awaitedBy({ commit() {}, ...options }),
+    this.#answers = new JoinedAnswers(options, this.#reports, (line) => this.#sendBatched(line));
+    this.#runner = new ActionRunner({
+      handlers: this.#reports.wrapHandlers({ commit() {}, ...options }),
       actions,
       clock,
       spinLimitMs: Infinity,
       spend: this.#reports.add,
-      vetoOf: ({ run }) => (this.#vetoes.has(run) ? (member) => this.#vetoes.get(run)?.get(member) ?? null : null),
+      checkVetoes: ({ run }) => (this.#vetoes.has(run) ? (member) => this.#vetoes.get(run)?.get(member) ?? null : null),
       report: (input) => this.#driver.handle(input),
       warn: (detail) => this.#onError(new Error(detail)),
     });
@@ -107,13 +107,13 @@ export class JoinedProcess {
     try {
       address = this.#locate();
     } catch (error) {
-      return this.#lost(problemOf(error));
+      return this.#onDisconnected(describeConnectError(error));
     }
     const socket = (this.#socket = connect(
       typeof address === 'string' ? { path: address } : { host: '127.0.0.1', port: address, noDelay: true },
     ));
     this.#problem = 'it has not answered';
-    socket.on('error', (error) => (this.#problem = problemOf(error))).once('close', () => this.#lost(this.#problem));
+    socket.on('error', (error) => (this.#problem = describeConnectError(error))).once('close', () => this.#onDisconnected(this.#problem));
     this.#send({ type: 'hello', version: FRAMES_VERSION, host: this.#id });
     readLines(socket, (text) => {
       let line: NodeLine;
@@ -126,7 +126,7 @@ export class JoinedProcess {
     });
   }
 
-  #lost(problem: string): void {
+  #onDisconnected(problem: string): void {
     const wasWelcome = this.#isWelcome;
     [this.#socket, this.#isWelcome, this.#unanswered, this.#problem] = [null, false, Infinity, problem];
     if (this.#leaving !== null) return;
@@ -172,7 +172,7 @@ export class JoinedProcess {
     };
     const [before, now] = [this.#declared, JSON.stringify(labels)];
     const reserved = reservedAmong(members, agents);
-    if (reserved.length > 0) this.#fail(new SkeinError('name-taken', takenText(reserved)));
+    if (reserved.length > 0) this.#fail(new SkeinError('name-taken', nameTakenMessage(reserved)));
     if (reserved.length > 0 && this.#starting !== null) return;
     [this.#declared, this.#isWelcome, this.#unanswered] = [now, true, members.length];
     if (before !== '' && before !== now) for (const name of members) this.#driver.handle({ type: 'leave', name });
@@ -192,7 +192,7 @@ export class JoinedProcess {
     } else {
       if (effect.type === 'name-taken') {
         for (const name of effect.names) this.#taken.add(name);
-        this.#fail(new SkeinError('name-taken', takenText(effect.names)));
+        this.#fail(new SkeinError('name-taken', nameTakenMessage(effect.names)));
       }
       if ((this.#unanswered -= effect.names.length) <= 0) this.#starting?.resolve();
     }
@@ -208,7 +208,7 @@ export class JoinedProcess {
   }
 
   /** Sends a line, batching all lines of one turn of the event loop into one write. */
-  #sendInTurn(line: ClientLine): void {
+  #sendBatched(line: ClientLine): void {
     const socket = this.#socket;
     if (socket?.writableCorked === 0) {
       socket.cork();
@@ -252,7 +252,7 @@ export class JoinedProcess {
   }
 }
 
-function problemOf(error: unknown): string {
+function describeConnectError(error: unknown): string {
   const { code } = error as NodeJS.ErrnoException;
-  return code === 'ENOENT' || code === 'ECONNREFUSED' ? `the fleet is not running (${messageOf(error)})` : messageOf(error);
+  return code === 'ENOENT' || code === 'ECONNREFUSED' ? `the fleet is not running (${errorMessage(error)})` : errorMessage(error);
 }

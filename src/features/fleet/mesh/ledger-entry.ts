@@ -5,7 +5,7 @@
 import { canonicalJson, copyJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { OperationRecords } from '../../mesh/core/index.ts';
 
-export const PARTS = ['begin', 'decision', 'result'] as const;
+export const OPERATION_PARTS = ['begin', 'decision', 'result'] as const;
 
 /** The operation's records must include `part`. */
 export function ledgerEntry(id: string, part: keyof OperationRecords, { begin, decision, result }: OperationRecords): Json {

@@ -8,8 +8,8 @@ import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/ind
 import { wallSkew } from './alarm.ts';
 import { Driver } from './driver.ts';
 import { offerLabels } from './member-info.ts';
-import { type JoinLine, type NodeLine, type ReportLine, reservedAmong, takenText } from './member-lines.ts';
-import { brief } from './runner.ts';
+import { type JoinLine, type NodeLine, type ReportLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
+import { truncateReason } from './runner.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
@@ -69,7 +69,7 @@ export class LineHost {
     const handle = (input: HostInput): void => this.#driver.handle(input);
     if (step === 'prepare') {
       if (line.type === 'prepared') handle({ type: 'prepared', run, name });
-      if (line.type === 'failed') handle({ type: 'threw', run, name, reason: brief(line.error), conflict: line.conflict });
+      if (line.type === 'failed') handle({ type: 'threw', run, name, reason: truncateReason(line.error), conflict: line.conflict });
       if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
     } else if (step === 'commit' && line.type !== 'prepared') {
       const { clock } = this.#sector;
@@ -77,7 +77,7 @@ export class LineHost {
       told!.delete(name);
       if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
       else if (line.type === 'failed')
-        handle({ type: 'threw', run, name, reason: brief(line.error), calledAt, conflict: line.conflict });
+        handle({ type: 'threw', run, name, reason: truncateReason(line.error), calledAt, conflict: line.conflict });
       else if (line.type === 'aborted')
         handle({ type: 'refused', run, name, reason: vetoes!.get(name) ?? 'it declined to commit' });
       else handle({ type: 'refused', run, name, reason: 'the decision reached it after the target time', missed: true });
@@ -132,10 +132,10 @@ export class LineHost {
   }
 
   #refuse(run: string, name: string, reason: string): void {
-    this.#driver.handle({ type: 'refused', run, name, reason: brief(reason) });
+    this.#driver.handle({ type: 'refused', run, name, reason: truncateReason(reason) });
   }
 }
 
 function nameTaken(members: readonly string[]): NodeLine {
-  return { type: 'error', code: 'name-taken', message: takenText(members), members };
+  return { type: 'error', code: 'name-taken', message: nameTakenMessage(members), members };
 }

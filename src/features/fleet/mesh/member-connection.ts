@@ -4,10 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { InvalidDataError, type Json, messageOf } from '../../../core/kernel/index.ts';
+import { InvalidDataError, type Json, errorMessage } from '../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
 import type { AnsweredCall } from './answerers.ts';
-import type { Deed } from './guard.ts';
+import type { MemberTask } from './guard.ts';
 import { LineHost } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
 import { type AskLine, type ClientLine, type NodeLine, parseClientLine } from './member-lines.ts';
@@ -53,13 +53,13 @@ export class MemberConnection {
       try {
         this.#receive(parseClientLine(text));
       } catch (error) {
-        this.#send({ type: 'error', code: 'invalid-line', message: messageOf(error) });
+        this.#send({ type: 'error', code: 'invalid-line', message: errorMessage(error) });
       }
     });
   }
 
   /** Calls a member for a gather. The calls of one gather that are made in the same tick are sent as one line. */
-  ask(member: string, { id, type, payload }: Deed, signal: AbortSignal, answered?: AnsweredCall[]): Promise<unknown> {
+  ask(member: string, { id, type, payload }: MemberTask, signal: AbortSignal, answered?: AnsweredCall[]): Promise<unknown> {
     const call = ++this.#lastCall;
     if (this.#batch?.id !== id) {
       const batch: AskLine = (this.#batch = { type: 'ask', id, contract: type, payload, calls: [] });

@@ -133,7 +133,7 @@ export function reservedAmong(names: Names, agents: Names): string[] {
   return names.filter((name) => agents.includes(name.replace(/\.\d+$/, '')));
 }
 
-export function takenText(names: readonly string[]): string {
+export function nameTakenMessage(names: readonly string[]): string {
   const more = names.length > 1 ? ` (and ${names.length - 1} more)` : '';
   return `the name ${names[0]}${more} is taken by an agent of the fleet or by another member of this node`;
 }

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import {
   canonicalJson,
   ClosedError,
-  messageOf,
+  errorMessage,
   sha256Hex,
   SkeinError,
   StorageError,
@@ -24,7 +24,7 @@ import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
 import type { Answerers } from './answerers.ts';
 import { Driver } from './driver.ts';
-import { type Deed, MemberGuard, type Veto } from './guard.ts';
+import { type MemberTask, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
@@ -145,7 +145,7 @@ export class MeshNode implements Sector {
     this.#acts.set(id, act);
     const begin = async (): Promise<void> => {
       await this.#store(); // open the store first, since that takes longer than the protocol allows for a write
-      const members = request.members === undefined ? {} : { members: await this.#expand(request.members, local) };
+      const members = request.members === undefined ? {} : { members: await this.#expandAgentNames(request.members, local) };
       this.#driver.handle({ type: 'act', request: { ...request, ...members }, local });
       if (act.isCancelled) this.cancel(id);
     };
@@ -183,7 +183,7 @@ export class MeshNode implements Sector {
 
   /** Heals or quarantines members. Resolves with the names of those whose state has changed. */
   async change(how: 'heal' | 'quarantine', names: readonly string[] | undefined): Promise<string[]> {
-    const selection = names === undefined ? {} : { members: await this.#expand(names, false) };
+    const selection = names === undefined ? {} : { members: await this.#expandAgentNames(names, false) };
     const { members, sectors = [] } = await this.#survey(selection, { [how]: true });
     const failed = sectors.find(({ storeError }) => storeError !== undefined);
     if (failed !== undefined)
@@ -218,11 +218,11 @@ export class MeshNode implements Sector {
     call: async (member, type, payload, { id, signal, calls }) => {
       const connection = this.#listed.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
-      const deed = { id, type, payload };
-      const veto = this.#vetoInThisTick(deed)(member.name);
+      const task = { id, type, payload };
+      const veto = this.#vetoInThisTick(task)(member.name);
       if (veto !== null) throw new Error(veto);
       signal.throwIfAborted();
-      return connection.ask(member.name, deed, signal, calls);
+      return connection.ask(member.name, task, signal, calls);
     },
   };
 
@@ -248,10 +248,10 @@ export class MeshNode implements Sector {
   }
 
   /** Caches the halt and policy check for one tick, so that the calls of a gather share one reading of the halts. */
-  #vetoInThisTick(deed: Deed): Veto {
-    if (this.#veto?.id === deed.id) return this.#veto.of;
+  #vetoInThisTick(task: MemberTask): Veto {
+    if (this.#veto?.id === task.id) return this.#veto.of;
     queueMicrotask(() => (this.#veto = null));
-    return (this.#veto = { id: deed.id, of: this.guard.vetoOf(deed) }).of;
+    return (this.#veto = { id: task.id, of: this.guard.createVeto(task) }).of;
   }
 
   #perform(effect: protocol.CoordinatorEffect): void {
@@ -269,7 +269,7 @@ export class MeshNode implements Sector {
         return this.#endAct(result.id)?.resolve(result);
       }
       case 'failed':
-        return this.#endAct(effect.id)?.reject(errorOf(effect.failure, effect.message));
+        return this.#endAct(effect.id)?.reject(failureToError(effect.failure, effect.message));
       case 'members':
         this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
@@ -282,7 +282,7 @@ export class MeshNode implements Sector {
       case 'store-sector':
         return void this.#storeSector(effect.record).then(
           () => this.#driver.handle({ type: 'sector-stored' }),
-          (error: unknown) => this.#driver.handle({ type: 'sector-stored', error: messageOf(error) }),
+          (error: unknown) => this.#driver.handle({ type: 'sector-stored', error: errorMessage(error) }),
         );
       case 'store': {
         const { id } = effect;
@@ -290,7 +290,7 @@ export class MeshNode implements Sector {
           .then((store) => storeWithoutReasons(id, effect.records, (records) => store.store(id, records)))
           .then(
             (records) => this.#driver.handle({ type: 'stored', id, records }),
-            (error: unknown) => this.#driver.handle({ type: 'store-failed', id, message: messageOf(error) }),
+            (error: unknown) => this.#driver.handle({ type: 'store-failed', id, message: errorMessage(error) }),
           );
       }
     }
@@ -325,11 +325,11 @@ export class MeshNode implements Sector {
    * alone.
    */
   async #survey(selection: protocol.MemberSelection, mode: SurveyMode = {}): Promise<protocol.SurveyAnswer> {
-    const isWhole = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
+    const seesWholeMesh = (): boolean => this.#options.link === undefined || this.#coordinator.hasRootLink();
     for (const until = performance.now() + ROOT_WAIT_MS; performance.now() < until; await sleep(ROOT_POLL_MS)) {
       if (this.#closed !== null) throw this.#closed;
-      const found = isWhole() ? await this.#ask(selection, mode) : null;
-      if (found !== null && isWhole()) return found;
+      const found = seesWholeMesh() ? await this.#ask(selection, mode) : null;
+      if (found !== null && seesWholeMesh()) return found;
     }
     throw new TimeoutError(`the node ${this.#options.link?.node} has not reached the root of the mesh for ${ROOT_WAIT_MS} ms`);
   }
@@ -343,7 +343,7 @@ export class MeshNode implements Sector {
   }
 
   /** Replaces the name of an agent with the names of its instances, if it has any. */
-  async #expand(names: readonly string[], local: boolean): Promise<string[]> {
+  async #expandAgentNames(names: readonly string[], local: boolean): Promise<string[]> {
     const lists = names.map(async (name) => {
       if (!this.agents.includes(name)) return [name];
       const selection = { labels: { [AGENT_LABEL]: name } };
@@ -360,7 +360,7 @@ function publicResult({ action, counts, members, ...rest }: protocol.ActResult, 
   return { ...rest, type: action, counts: { ...others, insideWindow: inWindow }, members: outcomes };
 }
 
-function errorOf(failure: protocol.MeshFailure, message: string): Error {
+function failureToError(failure: protocol.MeshFailure, message: string): Error {
   return failure === 'timeout'
     ? new TimeoutError(message)
     : failure === 'storage'

@@ -12,11 +12,11 @@ import { loadPayload, storePayload } from '../../flow/payloads.ts';
 import type { OperationRecords, SectorRecord } from '../../mesh/core/index.ts';
 import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
-import { ledgerEntry, PARTS } from './ledger-entry.ts';
+import { ledgerEntry, OPERATION_PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';
-import { OPERATION_ROOM, OperationRoom, PART_TABLE, SECTOR_KEY, StorePart } from './operation-room.ts';
+import { OPERATION_ACTOR, OperationActor, PART_TABLE, SECTOR_KEY, StorePart } from './operation-room.ts';
 
-const SECTOR = "the mesh's quarantines";
+const SECTOR_DESCRIPTION = "the mesh's quarantines";
 
 export interface OperationLog extends Pick<MeshLink, 'store' | 'storeSector'> {
   loadSector(): Promise<SectorRecord | null>;
@@ -28,7 +28,7 @@ export function hasOperationLog({ name }: FleetDefinition, home: string): boolea
 }
 
 export async function openOperationLog({ name, retention }: FleetDefinition, home: string): Promise<OperationLog> {
-  const rooms = [(): OperationRoom => new OperationRoom()];
+  const rooms = [(): OperationActor => new OperationActor()];
   const kept = retention === undefined ? {} : { retention };
   // This host starts no effects, so it needs no policy.
   const host = await openHost({ home, realm: OPERATION_REALM, name, rooms, peers: 'none', policy: null, ...kept });
@@ -36,22 +36,22 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
   return {
     async store(id, records) {
       const what = `the operation ${id}`;
-      for (const part of PARTS) {
+      for (const part of OPERATION_PARTS) {
         if (records[part] === undefined) continue;
         const record = await storePayload(blobs, JSON.parse(JSON.stringify(records[part])) as Json, what);
         await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0 });
       }
-      const found = await host.read(OPERATION_ROOM, { table: PART_TABLE, keys: PARTS.map((part) => `${part}/${id}`) });
+      const found = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: OPERATION_PARTS.map((part) => `${part}/${id}`) });
       const parts = found.map(async ({ key, value }) => [key.slice(0, key.indexOf('/')), await loadPayload(blobs, value, what)]);
       return Object.fromEntries(await Promise.all(parts)) as OperationRecords;
     },
     async storeSector(sector, entry) {
-      const record = await storePayload(blobs, JSON.parse(JSON.stringify(sector)) as Json, SECTOR);
+      const record = await storePayload(blobs, JSON.parse(JSON.stringify(sector)) as Json, SECTOR_DESCRIPTION);
       await host.say(StorePart, { id: '', part: SECTOR_KEY, record, entry }, { priority: 0 });
     },
     async loadSector() {
-      const [found] = await host.read(OPERATION_ROOM, { table: PART_TABLE, keys: [SECTOR_KEY] });
-      return found === undefined ? null : ((await loadPayload(blobs, found.value, SECTOR)) as unknown as SectorRecord);
+      const [found] = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: [SECTOR_KEY] });
+      return found === undefined ? null : ((await loadPayload(blobs, found.value, SECTOR_DESCRIPTION)) as unknown as SectorRecord);
     },
     close: () => host.close(),
   };

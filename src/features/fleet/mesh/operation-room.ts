@@ -3,10 +3,10 @@
  * decision, result) is written once, with a ledger entry. The oldest operations are evicted.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 
-export const OPERATION_ROOM = 'operations';
+export const OPERATION_ACTOR = 'operations';
 /** Keyed by `<part>/<id>`. */
 export const PART_TABLE = 'part';
 /**
@@ -30,8 +30,8 @@ export const StorePart: Contract<PartWrite> = defineContract(
   Type.Object({ id: Type.String(), part: Type.String(), record: Type.Unknown(), entry: Type.Unknown() }),
 );
 
-export class OperationRoom implements Room {
-  readonly name: string = OPERATION_ROOM;
+export class OperationActor implements Actor {
+  readonly name: string = OPERATION_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [StorePart];
   readonly coldTables: readonly string[] = [PART_TABLE];
@@ -47,7 +47,7 @@ export class OperationRoom implements Room {
     }
   }
 
-  handle(input: RoomInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, _context: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { id, part, record, entry } = input.envelope.data as PartWrite;
     if (part === SECTOR_KEY) {

@@ -3,7 +3,7 @@
  * state machine instructs, and reports the outcomes. T is an action's target time, at which all members commit. The commit path
  * avoids extra work, so that their calls stay close together.
  */
-import { CancelledError, checkArgument, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { CancelledError, checkArgument, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActionContext, ActionHandlers } from '../../flow/actions.ts';
 import type { ConflictType, HostEffect, HostInput, HostOperation } from '../../mesh/core/index.ts';
@@ -24,7 +24,7 @@ export interface RunnerOptions {
    * Called right before a batch of `prepare` or `commit` calls. Returns null if all members may proceed, and otherwise a function
    * that gives each member's reason not to, or null.
    */
-  readonly vetoOf: (operation: HostOperation) => ((member: string) => string | null) | null;
+  readonly checkVetoes: (operation: HostOperation) => ((member: string) => string | null) | null;
   readonly report: (input: HostInput) => void;
   readonly spend: (id: string, spend: Required<Spend>) => void;
   /** Reports an error that belongs to no member's outcome. */
@@ -38,11 +38,11 @@ interface Run {
   readonly spend: ActionContext['spend'];
   /** Why the payload violates this process's contract, or null if it is valid. */
   readonly invalid: string | null;
-  readonly seats: Map<string, Seat>;
-  staged?: { readonly names: readonly string[]; readonly seats: readonly Seat[] };
+  readonly seats: Map<string, Participant>;
+  staged?: { readonly names: readonly string[]; readonly seats: readonly Participant[] };
 }
 
-export class Runner {
+export class ActionRunner {
   readonly #options: RunnerOptions;
   readonly #runs = new Map<string, Run>();
   /** The calls of `abort` that have not ended. */
@@ -57,15 +57,15 @@ export class Runner {
 
   perform(effect: HostEffect): void {
     if (!('operation' in effect) || this.#isClosed) return;
-    const run = this.#runOf(effect.operation);
+    const run = this.#getOrCreateRun(effect.operation);
     if (effect.type === 'finished') return this.#end(run, 'the operation has ended');
-    if (effect.type === 'abort') return this.#abort(this.#seatsOf(run, effect.names), effect.reason);
-    const named = run.staged?.names === effect.names ? run.staged.seats : this.#seatsOf(run, effect.names);
+    if (effect.type === 'abort') return this.#abort(this.#participants(run, effect.names), effect.reason);
+    const named = run.staged?.names === effect.names ? run.staged.seats : this.#participants(run, effect.names);
     if (named !== run.staged?.seats) for (const { context } of named) context.at = effect.at;
     if (effect.type === 'stage') return void (run.staged = { names: effect.names, seats: named });
-    const seats = this.#permitted(run, named);
-    if (effect.type === 'prepare') this.#prepare(run, seats);
-    else this.#commit(seats, effect.quietUntil);
+    const participants = this.#permitted(run, named);
+    if (effect.type === 'prepare') this.#prepare(run, participants);
+    else this.#commit(participants, effect.quietUntil);
   }
 
   /** Aborts all open actions. Resolves when the resulting calls of `abort` have ended. */
@@ -76,25 +76,25 @@ export class Runner {
     await Promise.all(this.#aborting);
   }
 
-  #permitted({ operation, invalid }: Run, seats: readonly Seat[]): readonly Seat[] {
-    const veto = invalid === null ? this.#options.vetoOf(operation) : () => invalid;
-    if (veto === null) return seats;
-    return seats.filter(({ member }) => {
+  #permitted({ operation, invalid }: Run, participants: readonly Participant[]): readonly Participant[] {
+    const veto = invalid === null ? this.#options.checkVetoes(operation) : () => invalid;
+    if (veto === null) return participants;
+    return participants.filter(({ member }) => {
       const reason = veto(member);
-      if (reason !== null) this.#options.report({ type: 'refused', run: operation.run, name: member, reason: brief(reason) });
+      if (reason !== null) this.#options.report({ type: 'refused', run: operation.run, name: member, reason: truncateReason(reason) });
       return reason === null;
     });
   }
 
-  #prepare({ operation: { run }, payload }: Run, seats: readonly Seat[]): void {
+  #prepare({ operation: { run }, payload }: Run, participants: readonly Participant[]): void {
     const { handlers, report } = this.#options;
     this.#callEach(
-      seats,
-      (seat) => ((seat.state = 'preparing'), handlers.prepare?.(payload, seat.context)),
-      (seat, isOk, value) => {
-        const name = seat.member;
-        [seat.state, seat.prepared] = isOk ? ['prepared', value] : ['ended', undefined];
-        if (seat.abortReason !== null) return this.#abort([seat], seat.abortReason);
+      participants,
+      (participant) => ((participant.state = 'preparing'), handlers.prepare?.(payload, participant.context)),
+      (participant, isOk, value) => {
+        const name = participant.member;
+        [participant.state, participant.prepared] = isOk ? ['prepared', value] : ['ended', undefined];
+        if (participant.abortReason !== null) return this.#abort([participant], participant.abortReason);
         report(isOk ? { type: 'prepared', run, name } : { type: 'threw', run, name, ...describeFailure(value) });
       },
     );
@@ -104,18 +104,18 @@ export class Runner {
    * Calls `commit` for all members in one pass at T. Their reports are delayed until `quietUntil`, so that they do not slow down
    * other commits.
    */
-  #commit(seats: readonly Seat[], quietUntil: number): void {
+  #commit(participants: readonly Participant[], quietUntil: number): void {
     const { clock, spinLimitMs } = this.#options;
     const release = (): void => {
       if (!this.#releases.delete(release)) return;
-      for (const seat of seats) {
-        seat.isHeld = false;
-        if (seat.state === 'committed') this.#reportCommit(seat);
+      for (const participant of participants) {
+        participant.isHeld = false;
+        if (participant.state === 'committed') this.#reportCommit(participant);
       }
     };
     this.#releases.add(release);
-    forEachWithin(seats, spinLimitMs, this.#callCommit, (seat) =>
-      this.#endCommit(seat, describeFailure(spinReason(spinLimitMs))),
+    forEachWithin(participants, spinLimitMs, this.#callCommit, (participant) =>
+      this.#endCommit(participant, describeFailure(spinReason(spinLimitMs))),
     );
     const quietMs = quietUntil - clock();
     if (quietMs > 0) setTimeout(release, quietMs);
@@ -123,33 +123,33 @@ export class Runner {
   }
 
   /** A single function for all operations, so that V8 does not have to optimize a new closure at each T. */
-  readonly #callCommit = (seat: Seat): void => {
+  readonly #callCommit = (participant: Participant): void => {
     const { handlers, clock } = this.#options;
-    seat.state = 'committing';
-    seat.calledAt = clock();
+    participant.state = 'committing';
+    participant.calledAt = clock();
     try {
-      const value = handlers.commit(seat.run.payload, seat.prepared, seat.context);
-      if (isThenable(value)) this.#awaitCommit(seat, value);
-      else this.#endCommit(seat, null);
+      const value = handlers.commit(participant.run.payload, participant.prepared, participant.context);
+      if (isThenable(value)) this.#awaitCommit(participant, value);
+      else this.#endCommit(participant, null);
     } catch (error) {
-      this.#endCommit(seat, describeFailure(error));
+      this.#endCommit(participant, describeFailure(error));
     }
   };
 
-  #awaitCommit(seat: Seat, commit: unknown): void {
+  #awaitCommit(participant: Participant, commit: unknown): void {
     Promise.resolve(commit).then(
-      () => this.#endCommit(seat, null),
-      (error: unknown) => this.#endCommit(seat, describeFailure(error)),
+      () => this.#endCommit(participant, null),
+      (error: unknown) => this.#endCommit(participant, describeFailure(error)),
     );
   }
 
-  #endCommit(seat: Seat, failure: Seat['failure']): void {
-    seat.state = 'committed';
-    seat.failure = failure;
-    if (!seat.isHeld) this.#reportCommit(seat);
+  #endCommit(participant: Participant, failure: Participant['failure']): void {
+    participant.state = 'committed';
+    participant.failure = failure;
+    if (!participant.isHeld) this.#reportCommit(participant);
   }
 
-  #reportCommit({ run: { operation }, member: name, calledAt, failure }: Seat): void {
+  #reportCommit({ run: { operation }, member: name, calledAt, failure }: Participant): void {
     const { run } = operation;
     this.#options.report(
       failure === null ? { type: 'committed', run, name, calledAt } : { type: 'threw', run, name, calledAt, ...failure },
@@ -157,22 +157,22 @@ export class Runner {
   }
 
   /** Aborts members. For one whose `prepare` is still running, this is called again when that has ended. */
-  #abort(seats: readonly Seat[], reason: string): void {
+  #abort(participants: readonly Participant[], reason: string): void {
     const { handlers, report, warn } = this.#options;
-    const done = ({ run, member }: Seat): void => report({ type: 'aborted', run: run.operation.run, name: member });
-    for (const seat of seats) if (seat.state !== 'committed') seat.abort(reason);
-    for (const seat of seats) if (seat.state === 'idle' || seat.state === 'ended') done(seat);
-    const prepared = seats.filter(({ state }) => state === 'prepared');
-    for (const seat of prepared) seat.state = 'aborted';
+    const done = ({ run, member }: Participant): void => report({ type: 'aborted', run: run.operation.run, name: member });
+    for (const participant of participants) if (participant.state !== 'committed') participant.abort(reason);
+    for (const participant of participants) if (participant.state === 'idle' || participant.state === 'ended') done(participant);
+    const prepared = participants.filter(({ state }) => state === 'prepared');
+    for (const participant of prepared) participant.state = 'aborted';
     let open = prepared.length;
     const { promise, resolve } = Promise.withResolvers<void>();
     if (open > 0) this.#aborting.add(promise);
     this.#callEach(
       prepared,
-      (seat) => handlers.abort?.(seat.run.payload, seat.prepared, seat.context),
-      (seat, isOk, value) => {
-        if (!isOk) warn(`the abort of ${seat.member} threw: ${messageOf(value)}`);
-        done(seat);
+      (participant) => handlers.abort?.(participant.run.payload, participant.prepared, participant.context),
+      (participant, isOk, value) => {
+        if (!isOk) warn(`the abort of ${participant.member} threw: ${errorMessage(value)}`);
+        done(participant);
         if (--open === 0 && this.#aborting.delete(promise)) resolve();
       },
     );
@@ -185,63 +185,63 @@ export class Runner {
 
   /** Makes all calls before it processes any result, so that no other work comes between two of them. */
   #callEach(
-    seats: readonly Seat[],
-    call: (seat: Seat) => unknown,
-    onEnd: (seat: Seat, isOk: boolean, value: unknown) => void,
+    participants: readonly Participant[],
+    call: (participant: Participant) => unknown,
+    onEnd: (participant: Participant, isOk: boolean, value: unknown) => void,
   ): void {
     const { spinLimitMs } = this.#options;
-    const ended: Seat[] = [];
+    const ended: Participant[] = [];
     const values: unknown[] = [];
-    const errors = new Map<Seat, unknown>();
-    const attempt = (seat: Seat): void => {
+    const errors = new Map<Participant, unknown>();
+    const attempt = (participant: Participant): void => {
       try {
-        const value = call(seat);
-        if (!isThenable(value)) return void (values[ended.push(seat) - 1] = value);
+        const value = call(participant);
+        if (!isThenable(value)) return void (values[ended.push(participant) - 1] = value);
         Promise.resolve(value).then(
-          (settled) => onEnd(seat, true, settled),
-          (error: unknown) => onEnd(seat, false, error),
+          (settled) => onEnd(participant, true, settled),
+          (error: unknown) => onEnd(participant, false, error),
         );
       } catch (error) {
-        errors.set(seat, error);
+        errors.set(participant, error);
       }
     };
-    forEachWithin(seats, spinLimitMs, attempt, (seat) => errors.set(seat, spinReason(spinLimitMs)));
-    ended.forEach((seat, index) => errors.has(seat) || onEnd(seat, true, values[index]));
-    for (const [seat, error] of errors) onEnd(seat, false, error);
+    forEachWithin(participants, spinLimitMs, attempt, (participant) => errors.set(participant, spinReason(spinLimitMs)));
+    ended.forEach((participant, index) => errors.has(participant) || onEnd(participant, true, values[index]));
+    for (const [participant, error] of errors) onEnd(participant, false, error);
   }
 
-  #runOf(operation: HostOperation): Run {
+  #getOrCreateRun(operation: HostOperation): Run {
     let run = this.#runs.get(operation.run);
     if (run !== undefined) return run;
     const contract = this.#options.actions.find(({ type }) => type === operation.action);
     let [payload, invalid]: [unknown, string | null] = [null, null];
     try {
-      payload = frozen(received(contract, operation.payload));
+      payload = freezePayload(acceptRemotePayload(contract, operation.payload));
     } catch (error) {
-      invalid = messageOf(error);
+      invalid = errorMessage(error);
     }
     const spend: Run['spend'] = (report) => this.#options.spend(operation.id, acceptSpend(report));
     this.#runs.set(operation.run, (run = { operation, spend, payload, invalid, seats: new Map() }));
     return run;
   }
 
-  #seatsOf(run: Run, names: readonly string[]): Seat[] {
-    return names.map((name) => run.seats.get(name) ?? run.seats.set(name, new Seat(run, name)).get(name)!);
+  #participants(run: Run, names: readonly string[]): Participant[] {
+    return names.map((name) => run.seats.get(name) ?? run.seats.set(name, new Participant(run, name)).get(name)!);
   }
 }
 
 /** Validates and copies a payload from another process, which may not have had the contract. Throws if it is invalid. */
-export function received(contract: Contract | undefined, payload: unknown): unknown {
+export function acceptRemotePayload(contract: Contract | undefined, payload: unknown): unknown {
   return contract === undefined || contract.check(payload) ? structuredClone(payload) : contract.parse(payload, contract.type);
 }
 
 /** Deep-freezes a value. The members of a process share one payload, so none may change it. */
-export function frozen<T>(value: T): T {
-  if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) frozen(part);
+export function freezePayload<T>(value: T): T {
+  if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) freezePayload(part);
   return value;
 }
 
-export function brief(reason: string): string {
+export function truncateReason(reason: string): string {
   return reason.length > REASON_CHARS_MAX ? `${reason.slice(0, REASON_CHARS_MAX)}...`.toWellFormed() : reason.toWellFormed();
 }
 
@@ -254,7 +254,7 @@ function spinReason(limitMs: number): string {
 }
 
 function describeFailure(error: unknown): { readonly reason: string; readonly conflict: ConflictType | undefined } {
-  return { reason: brief(messageOf(error)), conflict: conflicts.get(error as object) };
+  return { reason: truncateReason(errorMessage(error)), conflict: conflicts.get(error as object) };
 }
 
 /** The errors that `ctx.conflict` has thrown. */
@@ -269,7 +269,7 @@ function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'
 }
 
 /** The state of one member in one run of an action. */
-class Seat {
+class Participant {
   readonly run: Run;
   readonly member: string;
   readonly context: Context;
@@ -309,13 +309,13 @@ class Context implements ActionContext {
   readonly type: string;
   readonly idempotencyKey: string;
   at: number | null = null;
-  readonly #seat: Seat;
+  readonly #seat: Participant;
 
-  constructor(seat: Seat) {
-    this.#seat = seat;
-    this.member = seat.member;
-    this.type = seat.run.operation.action;
-    this.idempotencyKey = seat.run.operation.id;
+  constructor(participant: Participant) {
+    this.#seat = participant;
+    this.member = participant.member;
+    this.type = participant.run.operation.action;
+    this.idempotencyKey = participant.run.operation.id;
   }
 
   get conflict(): ActionContext['conflict'] {

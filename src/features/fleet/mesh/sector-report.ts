@@ -54,7 +54,7 @@ export async function storeReport(
   place: ReportPlace,
   { replies, ...operation }: MemberReplies,
 ): Promise<{ entry: Json; blob: Json }> {
-  const { signer, blobs } = await openPlace(fleet, place);
+  const { signer, blobs } = await openSignerAndBlobs(fleet, place);
   const [salt, node] = [randomUUID(), place.cluster?.name ?? null];
   const members: Record<string, string[]> = {};
   for (const [name, value] of replies)
@@ -88,7 +88,7 @@ export function signedBytes(text: string): Buffer {
 }
 
 /** Returns the blob store and a signer with the key that this node signs its ledgers with. */
-async function openPlace(fleet: string, { home, cluster }: ReportPlace): Promise<{ signer: NoteSigner; blobs: Blobs }> {
+async function openSignerAndBlobs(fleet: string, { home, cluster }: ReportPlace): Promise<{ signer: NoteSigner; blobs: Blobs }> {
   if (cluster === undefined) {
     const directory = partitionDirectory(home, fleet, 0);
     const signer = signerBeside(join(directory, 'store.db'), ledgerOrigin('flow', hostId('flow', fleet)));

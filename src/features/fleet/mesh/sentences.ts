@@ -6,7 +6,7 @@ import { SkeinError } from '../../../core/kernel/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { Call, Scope } from '../../mesh/sentences/calls.ts';
 import { parseSentence, type Reading } from '../../mesh/sentences/grammar.ts';
-import { namesOf } from './cascade.ts';
+import { selectorNames } from './cascade.ts';
 import type { FleetMesh, MeshMember } from './types.ts';
 
 const SHOWN_MAX = 10;
@@ -28,32 +28,32 @@ export interface MeshConversation {
   readonly plan: readonly Change[];
 }
 
-/** @throws SkeinError with the code `unclear` if any part of the sentence is not understood. Nothing has changed then. */
+/** @throws SkeinError with the code `unclearError` if any part of the sentence is not understood. Nothing has changed then. */
 export async function answerSentence(
   mesh: FleetMesh,
   text: string,
   before: MeshConversation,
 ): Promise<MeshConversation & { readonly says: readonly string[] }> {
-  const scene = new Scene(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
-  const reading = scene.read(text);
+  const interpreter = new SentenceInterpreter(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
+  const reading = interpreter.read(text);
   if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };
   if (reading.kind === 'refused')
-    throw unclear(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
-  const says = reading.calls.flatMap((call) => scene.answer(call));
-  const { topic } = scene;
-  const plan = reading.calls.length === 0 ? before.plan : scene.plan;
-  if (plan.length === 0 && reading.calls.length === 0) throw unclear('there is no pending action to confirm');
+    throw unclearError(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
+  const says = reading.calls.flatMap((call) => interpreter.answer(call));
+  const { topic } = interpreter;
+  const plan = reading.calls.length === 0 ? before.plan : interpreter.plan;
+  if (plan.length === 0 && reading.calls.length === 0) throw unclearError('there is no pending action to confirm');
   if (plan.length === 0) return { says, topic, plan };
   if (reading.kind !== 'yes' || JSON.stringify(plan) !== JSON.stringify(before.plan))
-    return { says: [...says, ...plan.map((change) => scene.describe(change)), 'reply "do it" to confirm'], topic, plan };
+    return { says: [...says, ...plan.map((change) => interpreter.describe(change)), 'reply "do it" to confirm'], topic, plan };
   for (const { method, names } of plan)
     // oxlint-disable-next-line no-await-in-loop -- in the order of the sentence
-    says.push(`${method === 'heal' ? 'released' : 'quarantined'}: ${listed(await mesh[method](names)) || 'no member'}`);
+    says.push(`${method === 'heal' ? 'released' : 'quarantined'}: ${formatNames(await mesh[method](names)) || 'no member'}`);
   return { says, topic, plan: [] };
 }
 
 /** A snapshot of the mesh, against which one sentence is parsed and answered. */
-class Scene {
+class SentenceInterpreter {
   topic: readonly string[];
   readonly plan: Change[] = [];
   readonly #members: readonly MeshMember[];
@@ -64,7 +64,7 @@ class Scene {
   constructor(members: readonly MeshMember[], health: MeshHealth, topic: readonly string[]) {
     this.#members = members.filter(({ sector }) => sector !== undefined);
     this.#health = health;
-    this.#known = new Set([...this.#members.flatMap(namesOf), ...health.sectors.map(({ name }) => name)]);
+    this.#known = new Set([...this.#members.flatMap(selectorNames), ...health.sectors.map(({ name }) => name)]);
     this.topic = topic;
   }
 
@@ -93,12 +93,12 @@ class Scene {
     const { tool } = call;
     if (tool === 'heal' || tool === 'thaw' || tool === 'freeze' || tool === 'route_around') {
       this.topic = this.#resolve(call.input);
-      if (this.topic.length === 0) throw unclear('no member matches');
+      if (this.topic.length === 0) throw unclearError('no member matches');
       this.plan.push({ method: tool === 'heal' || tool === 'thaw' ? 'heal' : 'quarantine', names: this.topic });
       return [];
     }
-    if (tool === 'broadcast') throw unclear('members take contracts instead of text: use skein mesh act CONTRACT JSON');
-    if (this.plan.length > 0) throw unclear('only a heal or a freeze can follow a change: say the rest after confirming it');
+    if (tool === 'broadcast') throw unclearError('members take contracts instead of text: use skein mesh act CONTRACT JSON');
+    if (this.plan.length > 0) throw unclearError('only a heal or a freeze can follow a change: say the rest after confirming it');
     if (tool === 'slowest') {
       const slowest = this.#members.toSorted((a, b) => (b.impedanceMs ?? 0) - (a.impedanceMs ?? 0)).slice(0, 3);
       this.topic = slowest.map(({ name }) => name);
@@ -107,16 +107,16 @@ class Scene {
         : slowest.map(({ name, impedanceMs }) => `${name}: ${impedanceMs?.toFixed(1) ?? '?'} ms`);
     }
     if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
-      throw unclear(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
+      throw unclearError(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
-    const members = this.#within(this.topic);
+    const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {
       const meant = new Set(members.map(({ sector, name }) => `${sector} ${name}`));
       const open = this.#health.conflicts.filter(({ sector, member }) => meant.has(`${sector} ${member}`));
       this.topic = open.map(({ member }) => member);
       return [
         `open conflicts: ${open.length}`,
-        ...shortened(open.map(({ member, type, detail }) => `${member}, ${type}: ${detail}`)),
+        ...truncateLines(open.map(({ member, type, detail }) => `${member}, ${type}: ${detail}`)),
       ];
     }
     const quarantined = members.filter(({ state }) => state === 'quarantined');
@@ -125,8 +125,8 @@ class Scene {
       members.flatMap(({ cluster, breaker }) => (breaker === 'closed' ? [] : `${cluster}: its breaker is ${breaker}`)),
     );
     return [
-      `${listed(this.topic)}: ${members.length - quarantined.length} of ${members.length} members up; the mesh is in mode ${this.#health.mode}`,
-      ...shortened([
+      `${formatNames(this.topic)}: ${members.length - quarantined.length} of ${members.length} members up; the mesh is in mode ${this.#health.mode}`,
+      ...truncateLines([
         ...sectors.map(({ name, lost, reachable }) => `${name}: ${lost} lost${reachable ? '' : ', unreachable'}`),
         ...tripped,
         ...quarantined.map(({ name, reason }) => `${name} is quarantined: ${reason}`),
@@ -136,18 +136,18 @@ class Scene {
 
   describe({ method, names }: Change): string {
     const effect = method === 'heal' ? 'end every quarantine and close the breakers' : 'no new action or gather until healed';
-    return `${method} ${listed(names)} (${this.#within(names).length} of ${this.#members.length} members): ${effect}`;
+    return `${method} ${formatNames(names)} (${this.#membersMatching(names).length} of ${this.#members.length} members): ${effect}`;
   }
 
   #resolve({ targets, except = [] }: Scope): string[] {
     const namesIn = (list: readonly string[]): string[] => [...new Set(list.flatMap((target) => this.#namesFor(target)))];
     if (except.length === 0) return namesIn(targets);
-    const spared = new Set(this.#within(namesIn(except)));
-    const mixed = new Set([...spared].flatMap(namesOf));
+    const spared = new Set(this.#membersMatching(namesIn(except)));
+    const mixed = new Set([...spared].flatMap(selectorNames));
     const { whole = [], split = [] } = Object.groupBy(namesIn(targets), (name) => (mixed.has(name) ? 'split' : 'whole'));
-    const single = this.#within(split).flatMap((member) => (spared.has(member) ? [] : member.name));
+    const single = this.#membersMatching(split).flatMap((member) => (spared.has(member) ? [] : member.name));
     const shared = single.find((name) => mixed.has(name));
-    if (shared !== undefined) throw unclear(`members of several nodes are called ${shared}: name sectors or clusters instead`);
+    if (shared !== undefined) throw unclearError(`members of several nodes are called ${shared}: name sectors or clusters instead`);
     return [...whole, ...single];
   }
 
@@ -156,28 +156,28 @@ class Scene {
     if (target.startsWith('class/'))
       return this.#members.flatMap((member) => (`class/${member.class}` === target ? member.name : []));
     if (target === 'it' || target === 'them') {
-      if (this.topic.length === 0) throw unclear(`"${target}" refers to nothing: name a member, cluster or sector`);
+      if (this.topic.length === 0) throw unclearError(`"${target}" refers to nothing: name a member, cluster or sector`);
       return this.topic;
     }
     const name = this.#aliases.get(target) ?? target;
-    if (!this.#known.has(name)) throw unclear(`this mesh has no ${name}`);
+    if (!this.#known.has(name)) throw unclearError(`this mesh has no ${name}`);
     return [name];
   }
 
-  #within(names: readonly string[]): MeshMember[] {
+  #membersMatching(names: readonly string[]): MeshMember[] {
     const named = new Set(names);
-    return this.#members.filter((member) => namesOf(member).some((name) => named.has(name)));
+    return this.#members.filter((member) => selectorNames(member).some((name) => named.has(name)));
   }
 }
 
-function shortened(lines: readonly string[]): readonly string[] {
+function truncateLines(lines: readonly string[]): readonly string[] {
   return lines.length > SHOWN_MAX ? [...lines.slice(0, SHOWN_MAX), `and ${lines.length - SHOWN_MAX} more`] : lines;
 }
 
-function listed(names: readonly string[]): string {
-  return shortened(names).join(', ');
+function formatNames(names: readonly string[]): string {
+  return truncateLines(names).join(', ');
 }
 
-function unclear(message: string): SkeinError {
+function unclearError(message: string): SkeinError {
   return new SkeinError('unclear', message);
 }

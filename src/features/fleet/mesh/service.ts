@@ -8,12 +8,12 @@ import {
   ClosedError,
   InvalidOptionError,
   type Json,
-  messageOf,
+  errorMessage,
   TIMER_MS_MAX,
 } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
-import { type MeshRequest, meshOver } from './api.ts';
+import { type MeshRequest, meshFromTransport } from './api.ts';
 import { FleetGathers, type FleetGathersOptions } from './gather.ts';
 import type { GatherWireRequest } from './gather-wire.ts';
 import { writeLine } from './lines.ts';
@@ -60,7 +60,7 @@ export class MeshService implements HandlerMesh {
         call: async (...asked) => (await this.#started()).answerers.call(...asked),
       },
     });
-    this.mesh = meshOver((request) => this.answer(request), this.#gathers.gather);
+    this.mesh = meshFromTransport((request) => this.answer(request), this.#gathers.gather);
   }
 
   /** Joins the acting agents and opens the member socket. Call it once this process has the fleet open. */
@@ -71,14 +71,14 @@ export class MeshService implements HandlerMesh {
       this.#started().then(
         (node) => node.accept(socket),
         (error: unknown) => {
-          writeLine(socket, { type: 'error', code: 'unavailable', message: messageOf(error) });
+          writeLine(socket, { type: 'error', code: 'unavailable', message: errorMessage(error) });
           socket.destroySoon();
         },
       );
     });
     // A socket that cannot be opened is only a warning, since the fleet works without it.
     this.#stopListening = await listening.catch((error: unknown) => {
-      this.#options.onEvent?.({ kind: 'mesh', detail: `no process can join the mesh: ${messageOf(error)}` });
+      this.#options.onEvent?.({ kind: 'mesh', detail: `no process can join the mesh: ${errorMessage(error)}` });
       return null;
     });
     if (this.#closing !== null) this.#stopListening?.();
@@ -117,7 +117,7 @@ export class MeshService implements HandlerMesh {
     // gets its result.
     const send = async (request: MeshRequest): Promise<unknown> =>
       request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
-    const mesh = meshOver(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
+    const mesh = meshFromTransport(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
     const options = { ...(operation.options as object), idempotencyKey: id, signal };
     return unlessAborted<unknown>(mesh[`${kind}ByType`](type, data, options), signal);
   }
@@ -134,7 +134,7 @@ export class MeshService implements HandlerMesh {
     this.#isDraining = true;
     await Promise.all([
       this.#gathers.close(),
-      within(
+      waitAtMost(
         timeoutMs,
         this.#node?.then((node) => node.idle()),
       ),
@@ -148,7 +148,7 @@ export class MeshService implements HandlerMesh {
       await this.#gathers.close();
       this.#stopListening?.();
       const node = await this.#node?.catch(() => null);
-      await within(ABORT_MS, (await node?.close())?.aborted);
+      await waitAtMost(ABORT_MS, (await node?.close())?.aborted);
       await (await this.#accounts)?.written();
     })());
   }
@@ -210,7 +210,7 @@ export class MeshService implements HandlerMesh {
 }
 
 /** Waits until `work` has settled or `ms` have passed. It never rejects. */
-async function within(ms: number, work: Promise<unknown> | undefined): Promise<void> {
+async function waitAtMost(ms: number, work: Promise<unknown> | undefined): Promise<void> {
   if (work === undefined) return;
   const ended = new AbortController();
   await Promise.race([work, sleep(Math.min(ms, TIMER_MS_MAX), null, { signal: ended.signal })]).catch(() => {});

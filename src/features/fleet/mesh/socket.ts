@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { chmodSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { privateDirectory } from '../../../runtime/embedded/control/server.ts';
+import { ensurePrivateDirectory } from '../../../runtime/embedded/control/server.ts';
 import { socketHome } from '../../../runtime/embedded/places.ts';
 
 const PATH_BYTES_MAX = 103; // the limit for a socket path on macOS; Linux allows 107
@@ -31,7 +31,7 @@ export async function listenForMembers(home: string, fleet: string, onConnection
   const path = join(directory, `${hash.digest('hex').slice(0, 16)}.sock`);
   if (Buffer.byteLength(path) > PATH_BYTES_MAX)
     throw new Error(`${path} is longer than ${PATH_BYTES_MAX} bytes: set XDG_RUNTIME_DIR or TMPDIR to a shorter path`);
-  privateDirectory(directory);
+  ensurePrivateDirectory(directory);
   rmSync(path, { force: true });
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {

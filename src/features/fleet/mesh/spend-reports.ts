@@ -64,7 +64,7 @@ export class SpendReports {
    * Wraps the handlers so that `prepare` and `commit` finish only once their spending is durable. No vote or outcome is then
    * recorded without its cost.
    */
-  awaitedBy(handlers: ActionHandlers): ActionHandlers {
+  wrapHandlers(handlers: ActionHandlers): ActionHandlers {
     return {
       prepare: (payload, ctx) => this.#call(() => handlers.prepare?.(payload, ctx), ctx.idempotencyKey, ctx),
       commit: (payload, prepared, ctx) => this.#call(() => handlers.commit(payload, prepared, ctx), ctx.idempotencyKey),

@@ -3,12 +3,12 @@
  * target time. When one forbids a member to act, it reports a veto.
  */
 import type { MeshClock } from './alarm.ts';
-import type { Deed, MemberGuard } from './guard.ts';
+import type { MemberTask, MemberGuard } from './guard.ts';
 
 const POLL_MS = 20;
 
 interface Watched {
-  readonly deed: Deed;
+  readonly deed: MemberTask;
   /** The members that have not been vetoed yet. */
   readonly names: Set<string>;
   until: number;
@@ -29,12 +29,12 @@ export class VetoWatch {
   }
 
   /** Checks these members at once, and returns those that may prepare. */
-  add(run: string, deed: Deed, names: readonly string[], until: number): string[] {
+  add(run: string, task: MemberTask, names: readonly string[], until: number): string[] {
     if (this.#timer === undefined) {
       this.#version = this.#guard.version();
       this.#timer = setInterval(() => this.#poll(), POLL_MS);
     }
-    const watched = this.#runs.get(run) ?? { deed, names: new Set<string>(), until };
+    const watched = this.#runs.get(run) ?? { deed: task, names: new Set<string>(), until };
     this.#runs.set(run, watched);
     for (const name of names) watched.names.add(name);
     return this.check(run, names);
@@ -44,7 +44,7 @@ export class VetoWatch {
   check(run: string, among?: readonly string[]): string[] {
     const watched = this.#runs.get(run);
     if (watched === undefined) return [];
-    const veto = this.#guard.vetoOf(watched.deed);
+    const veto = this.#guard.createVeto(watched.deed);
     const names = among?.filter((name) => watched.names.has(name)) ?? watched.names;
     const byReason = Map.groupBy(names, (name) => veto(name));
     for (const [reason, vetoed] of byReason) {

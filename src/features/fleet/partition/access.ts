@@ -3,9 +3,9 @@
  * approvals to the right one. A part is the message at one agent. Its home is the partition at which it entered the fleet.
  */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
-import { approvalId, type Layout, spread } from '../../flow/core/index.ts';
+import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
-import { idOfName } from '../../flow/send-options.ts';
+import { deriveMessageId } from '../../flow/send-options.ts';
 import { remoteAccess } from '../remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
@@ -13,13 +13,13 @@ import { partitionOfInput } from './sender.ts';
 export function clusterAccess(link: PartitionLink, layout: Layout): MessageAccess {
   const opened: MessageAccess[] = [];
   // A stream read waits for as long as a partition has no owner. Other requests time out.
-  const at = (partition: number): MessageAccess =>
+  const partitionAccess = (partition: number): MessageAccess =>
     (opened[partition] ??= remoteAccess((request) =>
-      request.method === 'read' ? link.insist(partition, request) : link.request(partition, request),
+      request.method === 'read' ? link.requestUntilAnswered(partition, request) : link.request(partition, request),
     ));
   const partsAt = async (partition: number, id: string): Promise<MessagePart[]> =>
     // A partition also tries the id as a sender-chosen one. Drop those matches, since `byName` resolves chosen ids.
-    (await at(partition).parts(id)).flatMap((part) =>
+    (await partitionAccess(partition).parts(id)).flatMap((part) =>
       part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
     );
 
@@ -27,7 +27,7 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
    * Merges the parts from all partitions that handle the message. The home partition has a part for each agent, with a pointer to
    * where it is handled. It is read first, because it is the last to learn that a part has ended.
    */
-  const gather = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
+  const collectParts = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
     const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
     const others = own.length > 0 ? pointers : link.all.filter((one) => one !== home);
     const parts = new Map(own.map((part) => [part.agent, part]));
@@ -37,24 +37,24 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
   };
   const byId = async (id: string): Promise<MessagePart[]> => {
     const home = link.all.includes(partitionOfInput(id)) ? partitionOfInput(id) : 0;
-    return gather(id, home, await partsAt(home, id));
+    return collectParts(id, home, await partsAt(home, id));
   };
   /**
    * Finds a message by its sender-chosen id. It is in the partition that the id hashes to, unless the contract has an idempotency
    * field, so the other partitions are tried next.
    */
   const byName = async (name: string): Promise<MessagePart[]> => {
-    const likely = new Set(['', ...layout.placed.keys()].map((agent) => spread(layout, { name: agent, order: 'key' }, name)));
+    const likely = new Set(['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent, order: 'key' }, name)));
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
-      const found = await Promise.all(homes.map((home) => partsAt(home, idOfName(name, home))));
+      const found = await Promise.all(homes.map((home) => partsAt(home, deriveMessageId(name, home))));
       const index = found.findIndex((parts) => parts.length > 0);
-      if (index >= 0) return gather(found[index]![0]!.id, homes[index]!, found[index]!);
+      if (index >= 0) return collectParts(found[index]![0]!.id, homes[index]!, found[index]!);
     }
     // A dead letter in another partition can outlive the records in the home partition.
-    return (await Promise.all([...likely].map((home) => gather(idOfName(name, home), home, [])))).flat();
+    return (await Promise.all([...likely].map((home) => collectParts(deriveMessageId(name, home), home, [])))).flat();
   };
   const askAll = async <T>(ask: (access: MessageAccess) => Promise<readonly T[]>): Promise<T[]> =>
-    (await Promise.all(link.all.map((one) => ask(at(one))))).flat();
+    (await Promise.all(link.all.map((one) => ask(partitionAccess(one))))).flat();
 
   return {
     async parts(id) {
@@ -62,15 +62,15 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
       return parts.length > 0 ? parts : byName(id);
     },
     search: async (query) => (await askAll((one) => one.search(query))).toSorted().slice(0, query.limit),
-    read: (cursor, stop) => at(cursor.partition!).read(cursor, stop),
-    deliver: (to, name, data, key) => at(to.partition!).deliver(to, name, data, key),
+    read: (cursor, stop) => partitionAccess(cursor.partition!).read(cursor, stop),
+    deliver: (to, name, data, key) => partitionAccess(to.partition!).deliver(to, name, data, key),
     approvals: (id) => askAll((one) => one.approvals(id)),
     async decide(decision, correlation) {
-      const requests = await Promise.all(link.all.map((one) => at(one).approvals(approvalId(decision.hash))));
+      const requests = await Promise.all(link.all.map((one) => partitionAccess(one).approvals(approvalId(decision.hash))));
       const partition = requests.findIndex((found) => found.length > 0);
       if (partition < 0)
         throw new SkeinError('not-found', 'the request is not waiting: it was already decided, or its message was cancelled');
-      return at(partition).decide(decision, correlation);
+      return partitionAccess(partition).decide(decision, correlation);
     },
   };
 }

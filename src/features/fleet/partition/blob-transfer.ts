@@ -3,9 +3,9 @@
  * values as blobs. A partition in another region has a different blob store, so those blobs are sent ahead of the transfer.
  */
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
-import { blobOf } from '../../../core/protocol/index.ts';
+import { referencedBlob } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
-import { messageFrom, type TransferBatch } from '../../flow/core/index.ts';
+import { decodeMessageRecord, type TransferBatch } from '../../flow/core/index.ts';
 import type { PartitionRequest } from './requests.ts';
 
 type Transfer = TransferBatch['transfers'][number];
@@ -15,7 +15,7 @@ export async function sendBlobs(
   { transfers }: TransferBatch,
   send: (request: PartitionRequest) => Promise<unknown>,
 ): Promise<void> {
-  const named = new Map(transfers.flatMap((one) => blobOf(valueOf(one)) ?? []).map((blob) => [blob.sha256, blob]));
+  const named = new Map(transfers.flatMap((one) => referencedBlob(transferPayload(one)) ?? []).map((blob) => [blob.sha256, blob]));
   // Send the parsed value and not its text, which would be escaped and could exceed the size limit of a request.
   for (const blob of named.values()) await send({ op: 'blob', value: JSON.parse((await blobs.get(blob)).toString()) as Json });
 }
@@ -25,8 +25,8 @@ export async function receiveBlob(blobs: Blobs, value: Json): Promise<void> {
   await blobs.put(canonicalJson(value));
 }
 
-function valueOf(transfer: Transfer): Json | undefined {
-  if ('message' in transfer) return messageFrom(transfer.message).data;
+function transferPayload(transfer: Transfer): Json | undefined {
+  if ('message' in transfer) return decodeMessageRecord(transfer.message).data;
   if ('ending' in transfer) return transfer.ending.value;
   return 'data' in transfer ? transfer.data : undefined;
 }

@@ -58,10 +58,10 @@ export class FleetCalls {
       return { result: await this.#request(fleet, { op: 'result', id }, signal), by: shardName(fleet) };
     } catch (error) {
       if (caller.signal.reason instanceof CancelledError) {
-        const soon = AbortSignal.timeout(CANCEL_MS);
+        const cancelTimeout = AbortSignal.timeout(CANCEL_MS);
         // The first send may have arrived, so repeat it to learn the id.
-        id ??= (await this.#request<Receipt>(fleet, send, soon)).id;
-        await this.#request(fleet, { op: 'cancel', id }, soon);
+        id ??= (await this.#request<Receipt>(fleet, send, cancelTimeout)).id;
+        await this.#request(fleet, { op: 'cancel', id }, cancelTimeout);
       }
       throw error;
     }

@@ -4,11 +4,11 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { flow as contracts } from '../../../core/contracts/index.ts';
-import { ClosedError, messageOf } from '../../../core/kernel/index.ts';
+import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
-import { FLOW_ROOM, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, OUTBOUND_TABLE, type TransferBatch, type TransferReceipt } from '../../flow/core/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { sendBlobs } from './blob-transfer.ts';
 import type { PartitionLink } from './link.ts';
@@ -23,7 +23,7 @@ interface Stream {
   isRunning: boolean;
 }
 
-const NOTHING: TransferReceipt = { upTo: 0, congested: [] };
+const EMPTY_RECEIPT: TransferReceipt = { upTo: 0, congested: [] };
 
 export class Forwarder {
   readonly #from: number;
@@ -42,13 +42,13 @@ export class Forwarder {
   }
 
   onCommitted(writes: readonly RecordWrite[], loaded: boolean): void {
-    if (loaded) for (const stream of this.#streams.values()) stream.receipt = NOTHING;
+    if (loaded) for (const stream of this.#streams.values()) stream.receipt = EMPTY_RECEIPT;
     for (const { room, table, key, value } of writes)
-      if (table === OUTBOUND_TABLE && room === FLOW_ROOM && value !== null) this.#wake(Number.parseInt(key, 10));
+      if (table === OUTBOUND_TABLE && room === FLOW_ACTOR && value !== null) this.#wake(Number.parseInt(key, 10));
   }
 
   #wake(to: number): void {
-    const stream = this.#streams.get(to) ?? { to, receipt: NOTHING, hasNews: false, isRunning: false };
+    const stream = this.#streams.get(to) ?? { to, receipt: EMPTY_RECEIPT, hasNews: false, isRunning: false };
     this.#streams.set(to, stream);
     stream.hasNews = true;
     if (!stream.isRunning) void this.#run(stream);
@@ -59,7 +59,7 @@ export class Forwarder {
     for (let failures = 0; !this.#ended.aborted && (stream.hasNews || stream.receipt.congested.length > 0);) {
       const hasAdvanced = await this.#step(stream).catch((error: unknown) => {
         // A `ClosedError` comes from this partition's own host, which is stopping. Its next owner sends the transfers.
-        if (!this.#ended.aborted && !(error instanceof ClosedError)) this.#link.notice(stream.to, messageOf(error));
+        if (!this.#ended.aborted && !(error instanceof ClosedError)) this.#link.reportDelay(stream.to, errorMessage(error));
         stream.hasNews = true;
         return false;
       });
@@ -78,22 +78,22 @@ export class Forwarder {
     const host = await this.#host;
     const { to, receipt: before } = stream;
     stream.hasNews = false;
-    const batch = (await host.ask(FLOW_ROOM, { ask: 'transfers', to, after: before.upTo })) as TransferBatch;
+    const batch = (await host.ask(FLOW_ACTOR, { ask: 'transfers', to, after: before.upTo })) as TransferBatch;
     const isEmpty = batch.transfers.length === 0;
     if (isEmpty && before.congested.length === 0) return true;
     if (this.#link.crossesRegions(this.#from, to))
-      await sendBlobs(this.#blobs, batch, (request) => this.#link.insist(to, request, this.#ended));
-    const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'congested' } } as const;
+      await sendBlobs(this.#blobs, batch, (request) => this.#link.requestUntilAnswered(to, request, this.#ended));
+    const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'congested' } } as const;
     const { upTo, congested, problem }: TransferReceipt = isEmpty
-      ? { upTo: before.upTo, congested: await this.#link.insist<string[]>(to, question, this.#ended) }
-      : await this.#link.insist<TransferReceipt>(to, { op: 'transfer', from: this.#from, ...batch }, this.#ended);
+      ? { upTo: before.upTo, congested: await this.#link.requestUntilAnswered<string[]>(to, question, this.#ended) }
+      : await this.#link.requestUntilAnswered<TransferReceipt>(to, { op: 'transfer', from: this.#from, ...batch }, this.#ended);
     stream.hasNews ||= !isEmpty;
-    if (problem !== undefined) this.#link.notice(to, problem);
+    if (problem !== undefined) this.#link.reportDelay(to, problem);
     if (upTo === before.upTo && congested.join() === before.congested.join()) return false;
     stream.receipt = { upTo, congested };
     // Record the receipt without awaiting it. If that fails, the transfers are merely sent again.
     host.say(contracts.TransferredIntent, { to, upTo, congested: [...congested] }, { priority: 0 }).catch(() => {
-      stream.receipt = NOTHING;
+      stream.receipt = EMPTY_RECEIPT;
       this.#wake(to);
     });
     return true;

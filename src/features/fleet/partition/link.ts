@@ -25,7 +25,7 @@ export interface LinkOptions {
   readonly regions?: readonly (string | undefined)[];
   readonly ask: AskPartition;
   /**
-   * How long a partition may be unavailable, as during a takeover. After that, `request` fails and `insist` reports the delay.
+   * How long a partition may be unavailable, as during a takeover. After that, `request` fails and `requestUntilAnswered` reports the delay.
    */
   readonly patienceMs: number;
   readonly onNotice: (detail: string) => void;
@@ -78,12 +78,12 @@ export class PartitionLink {
   /**
    * Sends a request, and retries for as long as the partition is unavailable. `signal` must also be aborted when the link closes.
    */
-  insist<T>(partition: number, request: PartitionRequest, signal: AbortSignal = this.closed): Promise<T> {
-    return this.#repeat(partition, request, signal, (why) => this.notice(partition, why));
+  requestUntilAnswered<T>(partition: number, request: PartitionRequest, signal: AbortSignal = this.closed): Promise<T> {
+    return this.#repeat(partition, request, signal, (why) => this.reportDelay(partition, why));
   }
 
   /** Logs why the messages for a partition are delayed, at most once in `patienceMs`. */
-  notice(partition: number, why: string): void {
+  reportDelay(partition: number, why: string): void {
     const { fleet, patienceMs, onNotice } = this.#options;
     if (performance.now() - (this.#noticedAt.get(partition) ?? -Infinity) < patienceMs) return;
     this.#noticedAt.set(partition, performance.now());

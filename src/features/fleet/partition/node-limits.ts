@@ -43,14 +43,14 @@ export class NodeLimits {
   join(wake: () => void): PartitionLimits {
     const shares = new Map<string, Share>();
     let hasLeft = false;
-    const shareOf = ({ name }: FlowAgent): Share =>
+    const getShare = ({ name }: FlowAgent): Share =>
       shares.get(name) ?? shares.set(name, { wake, running: 0, turnAt: -Infinity, priority: 0, refused: null }).get(name)!;
-    const limitsOf = (agent: FlowAgent): AgentLimits =>
+    const getAgentLimits = (agent: FlowAgent): AgentLimits =>
       this.#agents.get(agent.name) ?? this.#agents.set(agent.name, new AgentLimits(agent, this.#takeRate)).get(agent.name)!;
     return {
       take: (agent, running, isResumed, now, priority) =>
-        !hasLeft && limitsOf(agent).take(Object.assign(shareOf(agent), { priority }), running, isResumed, now),
-      settle: (agent, running) => void (hasLeft || limitsOf(agent).settle(shareOf(agent), running)),
+        !hasLeft && getAgentLimits(agent).take(Object.assign(getShare(agent), { priority }), running, isResumed, now),
+      settle: (agent, running) => void (hasLeft || getAgentLimits(agent).settle(getShare(agent), running)),
       leave: () => {
         hasLeft = true;
         for (const [name, share] of shares) this.#agents.get(name)!.settle(Object.assign(share, { refused: null }), 0);
@@ -77,7 +77,7 @@ class AgentLimits {
   take(share: Share, running: number, isResumed: boolean, now: number): boolean {
     const needsRate = !isResumed && this.#agent.rateLimit !== undefined;
     const isReusing = running < share.running && !needsRate && now - share.turnAt < SLICE_MS;
-    this.#count(share, running);
+    this.#setRunning(share, running);
     const isAvailable = this.#running < this.#agent.atOnce && (!needsRate || this.#granted > 0);
     const next = this.#next();
     const rank = next === undefined ? 0 : share.priority - next.priority;
@@ -87,21 +87,21 @@ class AgentLimits {
     }
     if (!isReusing) share.turnAt = now;
     if (needsRate) this.#granted -= 1;
-    this.#count(share, running + 1);
+    this.#setRunning(share, running + 1);
     this.#waiting.delete(share);
     return true;
   }
 
   settle(share: Share, running: number): void {
-    this.#count(share, running);
+    this.#setRunning(share, running);
     if (this.#turn === share) this.#turn = null;
     if (share.refused === null) this.#waiting.delete(share);
     else this.#waiting.set(share, share.refused === 'slot-and-rate');
     share.refused = null;
-    this.#offer();
+    this.#wakeNext();
   }
 
-  #offer(): void {
+  #wakeNext(): void {
     if (this.#turn !== null || this.#waiting.size === 0 || this.#running >= this.#agent.atOnce) return;
     this.#turn = this.#next() ?? null;
     this.#turn?.wake();
@@ -110,7 +110,7 @@ class AgentLimits {
     void this.#takeRate(this.#agent.name, this.#agent.rateLimit!).then((count) => {
       this.#isAskingForRate = false;
       this.#granted += count;
-      this.#offer();
+      this.#wakeNext();
     });
   }
 
@@ -122,7 +122,7 @@ class AgentLimits {
     return next;
   }
 
-  #count(share: Share, running: number): void {
+  #setRunning(share: Share, running: number): void {
     this.#running += running - share.running;
     share.running = running;
   }

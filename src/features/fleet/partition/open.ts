@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { flow as contracts } from '../../../core/contracts/index.ts';
 import { ClosedError } from '../../../core/kernel/index.ts';
 import type { HostBackend } from '../../../platform/host-backend.ts';
-import { inputsOf } from '../../flow/client.ts';
+import { inputContracts } from '../../flow/client.ts';
 import type { FlowPlan, PartitionOptions } from '../../flow/core/index.ts';
 import type { FlowInternals } from '../../flow/describe.ts';
 import type { Drained, DrainOptions, Flow, FlowOptions } from '../../flow/index.ts';
@@ -21,7 +21,7 @@ import { PartitionServer } from './server.ts';
 
 const WAKE_AGAIN_MS = 100;
 
-export interface PartitionPlace extends Omit<PartitionOptions, 'limits'> {
+export interface OpenPartitionOptions extends Omit<PartitionOptions, 'limits'> {
   readonly fleet: string;
   readonly link: PartitionLink;
   readonly limits: NodeLimits;
@@ -43,48 +43,48 @@ export interface OpenPartition {
 }
 
 /** The agents and contracts of a composed fleet. */
-export function planOf({ options }: ComposedFleet): FlowPlan {
+export function toFlowPlan({ options }: ComposedFleet): FlowPlan {
   return { agents: options.agents.map(({ plan }) => plan), takes: options.inputs ?? [], says: options.outputs ?? [] };
 }
 
-export async function openPartition(place: PartitionPlace): Promise<OpenPartition> {
-  const { fleet, number, layout, link, onEvent, budgets, previousHolder } = place;
+export async function openPartition(setup: OpenPartitionOptions): Promise<OpenPartition> {
+  const { fleet, number, layout, link, onEvent, budgets, previousHolder } = setup;
   const name = partitionHost(fleet, number);
   const [stopping, ended] = [new AbortController(), new AbortController()];
   setMaxListeners(0, stopping.signal, ended.signal);
-  const composed = place.compose(stopping.signal);
+  const composed = setup.compose(stopping.signal);
   const { options, internals } = composed;
-  const plan = planOf(composed);
-  const own = new FleetHost(fleet, plan.says, stopping);
+  const plan = toFlowPlan(composed);
+  const fleetHost = new FleetHost(fleet, plan.says, stopping);
   const server = Promise.withResolvers<PartitionServer>();
-  const host = own.flow.then((flow) => flow.host);
-  const { blobs } = place.internals.backend;
+  const host = fleetHost.flow.then((flow) => flow.host);
+  const { blobs } = setup.internals.backend;
   const forwarder = new Forwarder(number, link, host, blobs, ended.signal);
   const wake = (): void => {
     host
       .then((open) => open.say(contracts.LookIntent, {}, { priority: 0 }))
       .catch(() => ended.signal.aborted || setTimeout(wake, WAKE_AGAIN_MS));
   };
-  const limits = place.limits.join(wake);
+  const limits = setup.limits.join(wake);
   const end = (): void => {
     stopping.abort();
     ended.abort(new ClosedError(`the partition ${name} is closed`));
     limits.leave();
   };
 
-  const opening = own.open(
-    { ...options, ...place.options, name },
+  const opening = fleetHost.open(
+    { ...options, ...setup.options, name },
     {
       ...internals,
-      ...place.internals,
+      ...setup.internals,
       partition: { number, layout, limits, budgets, previousHolder },
       commands: (say) => ({
-        ...place.internals.commands?.(say),
+        ...setup.internals.commands?.(say),
         partition: async (request) => (await server.promise).answer(request),
       }),
       onCommitted(writes, loaded) {
         forwarder.onCommitted(writes, loaded);
-        place.internals.onCommitted?.(writes, loaded);
+        setup.internals.onCommitted?.(writes, loaded);
       },
     },
     onEvent,
@@ -93,7 +93,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     end();
     throw error;
   });
-  const served = new PartitionServer({ flow, client: await own.client, log: own.log, blobs, inputs: inputsOf(plan) });
+  const served = new PartitionServer({ flow, client: await fleetHost.client, log: fleetHost.log, blobs, inputs: inputContracts(plan) });
   server.resolve(served);
   const close = async (): Promise<void> => {
     stopping.abort();
@@ -102,7 +102,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     } finally {
       end();
       served.close();
-      own.log.wake();
+      fleetHost.log.wake();
     }
   };
   return {
@@ -110,7 +110,7 @@ export async function openPartition(place: PartitionPlace): Promise<OpenPartitio
     server: served,
     stopping: stopping.signal,
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
-    drain: (how) => own.drain(flow, how).finally(close),
+    drain: (how) => fleetHost.drain(flow, how).finally(close),
     close,
   };
 }

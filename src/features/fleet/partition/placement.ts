@@ -14,7 +14,7 @@ type Placed = Pick<FlowAgent, 'name' | 'placement'>;
 
 /** The placement of each partition of a new fleet. The first has none, because it has the output log and the schedules. */
 export function dividePartitions(fleet: string, agents: readonly Placed[], count: number): Placement[] {
-  const placed = placementsOf(agents);
+  const placed = distinctPlacements(agents);
   if (count <= placed.size)
     throw new InvalidOptionError(
       `the fleet ${fleet} has ${count} partition${count === 1 ? '' : 's'}, but needs one for each placement of its agents and one more: create it with --partitions ${placed.size + 1} or more`,
@@ -36,50 +36,50 @@ export function addedPartitions(
   labels: Labels,
 ): Labels[] {
   const known = new Set(stored.map((one) => canonicalJson(one)));
-  const added = [...placementsOf(agents)].flatMap(([key, placement]) => (known.has(key) ? [] : [placement]));
+  const added = [...distinctPlacements(agents)].flatMap(([key, placement]) => (known.has(key) ? [] : [placement]));
   if (!added.some((placement) => Object.entries(placement).every(([name, value]) => labels[name] === value))) return [];
-  const room = Math.floor((PARTITIONS_MAX - stored.length) / added.length);
-  if (room === 0)
+  const maxPerPlacement = Math.floor((PARTITIONS_MAX - stored.length) / added.length);
+  if (maxPerPlacement === 0)
     throw new InvalidOptionError(
-      `${describe(added[0]!)} needs a partition, but a fleet has at most ${PARTITIONS_MAX}: use a new fleet`,
+      `${describePlacement(added[0]!)} needs a partition, but a fleet has at most ${PARTITIONS_MAX}: use a new fleet`,
     );
-  const share = Math.min(room, Math.max(1, Math.floor(created / (known.size + added.length))));
+  const share = Math.min(maxPerPlacement, Math.max(1, Math.floor(created / (known.size + added.length))));
   return added.flatMap((placement) => Array.from({ length: share }, () => placement));
 }
 
 /** Maps agents to their partitions. `before` has the placement with which each agent first ran; throws if one has changed. */
-export function layoutOf(
+export function buildLayout(
   fleet: string,
   agents: readonly Placed[],
   partitions: readonly Placement[],
   before: ReadonlyMap<string, Placement> = new Map(),
 ): Layout {
-  const having = (placement: Placement): number[] =>
+  const partitionsWith = (placement: Placement): number[] =>
     partitions.flatMap((one, number) => (canonicalJson(one) === canonicalJson(placement) ? [number] : []));
   const placed = new Map<string, number[]>();
   for (const { name, placement = null } of agents) {
     const earlier = before.get(name);
     if (earlier !== undefined && canonicalJson(earlier) !== canonicalJson(placement))
       throw new InvalidOptionError(
-        `the agent ${name} of the fleet ${fleet} has stored its data with ${describe(earlier)}, and now has ${describe(placement)}: restore its placement, or give it a new name`,
+        `the agent ${name} of the fleet ${fleet} has stored its data with ${describePlacement(earlier)}, and now has ${describePlacement(placement)}: restore its placement, or give it a new name`,
       );
     if (placement === null) continue;
-    if (having(placement).length === 0)
+    if (partitionsWith(placement).length === 0)
       throw new InvalidOptionError(
-        `the agent ${name} has ${describe(placement)}, but no partition of the fleet ${fleet} does: start this code first on a node with these labels, which adds partitions for it`,
+        `the agent ${name} has ${describePlacement(placement)}, but no partition of the fleet ${fleet} does: start this code first on a node with these labels, which adds partitions for it`,
       );
-    placed.set(name, having(placement));
+    placed.set(name, partitionsWith(placement));
   }
-  return { count: partitions.length, common: having(null), placed };
+  return { count: partitions.length, common: partitionsWith(null), placed };
 }
 
-function placementsOf(agents: readonly Placed[]): Map<string, Labels> {
+function distinctPlacements(agents: readonly Placed[]): Map<string, Labels> {
   return new Map(
     agents.flatMap(({ placement }) => (placement === undefined ? [] : [[canonicalJson(placement), placement] as const])),
   );
 }
 
-function describe(placement: Placement): string {
+function describePlacement(placement: Placement): string {
   if (placement === null) return 'no placement';
   return `the placement ${Object.entries(placement)
     .map((label) => label.join('='))

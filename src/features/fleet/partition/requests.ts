@@ -55,13 +55,13 @@ export type Outcome<T = unknown> = { readonly value: T } | { readonly error: Wir
 export type PartitionAnswer = Outcome | { readonly pending: true } | { readonly again: string };
 
 /** Returns the longest prefix of a list that fits in one request or answer, and at least its first element. */
-export function fitting<T>(list: readonly T[], charsOf: (one: T) => number = (one) => JSON.stringify(one).length): T[] {
+export function takeBatch<T>(list: readonly T[], measure: (one: T) => number = (one) => JSON.stringify(one).length): T[] {
   let chars = 0;
-  const over = list.findIndex((one) => (chars += charsOf(one)) > BATCH_CHARS_MAX);
+  const over = list.findIndex((one) => (chars += measure(one)) > BATCH_CHARS_MAX);
   return list.slice(0, over === -1 ? list.length : Math.max(1, over));
 }
 
 /** Whether an error means that the partition is closing, reloading or lost, so that its next owner may succeed. */
-export function isPassing({ code }: Pick<WireError, 'code'>): boolean {
+export function isTransientPartitionError({ code }: Pick<WireError, 'code'>): boolean {
   return ['closed', 'storage', 'host-failed', 'busy', 'fenced'].includes(code);
 }

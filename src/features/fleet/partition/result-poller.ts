@@ -10,9 +10,9 @@ type Waiter = Pick<PromiseWithResolvers<unknown>, 'resolve' | 'reject'>;
 export class ResultPoller {
   readonly #link: PartitionLink;
   readonly #partition: number;
-  /** The callers that wait, by message id. An id has an entry while it is in `#unasked` or in a request. */
+  /** The callers that wait, by message id. An id has an entry while it is in `#queuedIds` or in a request. */
   readonly #waiters = new Map<string, Set<Waiter>>();
-  #unasked: string[] = [];
+  #queuedIds: string[] = [];
 
   constructor(link: PartitionLink, partition: number) {
     this.#link = link;
@@ -36,10 +36,10 @@ export class ResultPoller {
   }
 
   #queue(id: string): void {
-    if (this.#unasked.push(id) > 1) return;
+    if (this.#queuedIds.push(id) > 1) return;
     setImmediate(() => {
-      const ids = this.#unasked;
-      this.#unasked = [];
+      const ids = this.#queuedIds;
+      this.#queuedIds = [];
       for (let i = 0; i < ids.length; i += IDS_MAX) void this.#poll(ids.slice(i, i + IDS_MAX));
     });
   }
@@ -47,7 +47,7 @@ export class ResultPoller {
   async #poll(ids: readonly string[]): Promise<void> {
     let ended: ReadonlyMap<string, Outcome>;
     try {
-      ended = new Map(await this.#link.insist<[string, Outcome][]>(this.#partition, { op: 'results', ids }));
+      ended = new Map(await this.#link.requestUntilAnswered<[string, Outcome][]>(this.#partition, { op: 'results', ids }));
     } catch (error) {
       for (const id of ids) for (const { reject } of this.#take(id)) reject(error);
       return;

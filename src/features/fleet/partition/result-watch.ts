@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { FlowClient } from '../../flow/client.ts';
 import { decodeError, encodeError } from '../wire.ts';
-import { fitting, isPassing, type Outcome } from './requests.ts';
+import { takeBatch, isTransientPartitionError, type Outcome } from './requests.ts';
 
 const POLL_MS = 1_000;
 const FORGET_MS = 30_000;
@@ -42,9 +42,9 @@ export class ResultWatch {
       for (const { polls } of watches) polls.delete(resolve);
       await nextTurn(); // lets the other results of the same commit arrive
     }
-    const ended = fitting(watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])));
+    const ended = takeBatch(watches.flatMap(({ outcome }, i) => (outcome === null ? [] : [[ids[i]!, outcome] as const])));
     for (const [id] of ended) this.#watches.delete(id);
-    for (const [, outcome] of ended) if ('error' in outcome && isPassing(outcome.error)) throw decodeError(outcome.error);
+    for (const [, outcome] of ended) if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
     return ended;
   }
 

@@ -15,15 +15,15 @@ import {
 } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import { acceptInput, acceptRetryOptions, anId, inputFor, inputsOf } from '../../flow/client.ts';
+import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client.ts';
 import {
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type FlowAgent,
   type FlowPlan,
   type FlowStatus,
   type Layout,
   OUTPUT_PARTITION,
-  ownerOf,
+  owningPartition,
   stateOwner,
 } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
@@ -33,7 +33,7 @@ import { messageMethods, withMessageId } from '../../flow/message-methods.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { newId, resultWithin } from '../../flow/real-time.ts';
-import { aMessageId, idOfName } from '../../flow/send-options.ts';
+import { aMessageId, deriveMessageId } from '../../flow/send-options.ts';
 import { openSigner } from '../../flow/signer.ts';
 import { encodeValue } from '../../flow/values.ts';
 import { unlessAborted } from '../abort.ts';
@@ -68,12 +68,12 @@ export class FleetRouter {
   readonly access: MessageAccess;
   /** For the fleet's own components, whose inputs are already validated. */
   readonly calls: AgentCalls = {
-    submit: (input) => this.#sender.send(inputFor(this.#inputs, input.type), { ...input, isCall: true }),
+    submit: (input) => this.#sender.send(requireInputContract(this.#inputs, input.type), { ...input, isCall: true }),
     result: (id, signal) => this.#result(id, signal),
     cancel: (id) => (isId(id) ? this.#cancel(id) : this.methods.cancel(id)),
     status: () => this.methods.status(),
     charge: (charge, key, partition = 0) =>
-      this.#link.insist(this.#link.all.includes(partition) ? partition : 0, { op: 'charge', charge, key }),
+      this.#link.requestUntilAnswered(this.#link.all.includes(partition) ? partition : 0, { op: 'charge', charge, key }),
   };
   readonly #link: PartitionLink;
   readonly #stopping: AbortSignal;
@@ -88,7 +88,7 @@ export class FleetRouter {
     this.access = clusterAccess(link, layout);
     this.#link = link;
     this.#stopping = stopping;
-    this.#inputs = inputsOf(plan);
+    this.#inputs = inputContracts(plan);
     this.#sender = new Sender(link, layout, plan.agents, claim);
     this.#layout = layout;
     this.log = this.#outputLog(plan.says.map(({ type }) => type));
@@ -99,13 +99,13 @@ export class FleetRouter {
         this.#result((await this.#send(contract, data, how, true)).id),
       result: (id: string, options?: ResultOptions) =>
         resultWithin(
-          { result: (given, signal) => this.#addressing('result', given, (one) => this.#result(one, signal)) },
+          { result: (given, signal) => this.#withResolvedId('result', given, (one) => this.#result(one, signal)) },
           id,
           options,
         ),
       signal: (id: string, signal: Contract | string, data?: unknown, key?: string, by?: OnBehalf) =>
         this.#signal(id, signal, data, key, by?.person),
-      cancel: (id: string, by?: OnBehalf) => this.#addressing('cancel', id, (one) => this.#cancel(one, by?.person)),
+      cancel: (id: string, by?: OnBehalf) => this.#withResolvedId('cancel', id, (one) => this.#cancel(one, by?.person)),
       settled: () => this.#settled(),
       status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
@@ -119,38 +119,38 @@ export class FleetRouter {
   /** Queries an actor. The query goes to the home of the message in the question's `id`, or else to the first partition. */
   async ask(room: string, question: unknown): Promise<unknown> {
     const { id } = Object(question) as { readonly id?: unknown };
-    return this.#link.request(anId(id, 'id') === null ? await this.#homeOf(id as string) : 0, { op: 'ask', room, question });
+    return this.#link.request(anId(id, 'id') === null ? await this.#homePartition(id as string) : 0, { op: 'ask', room, question });
   }
 
   /** The committed state of an agent for an ordering key, or null if it has none. */
   readState(agent: FlowAgent, key: string): Promise<Json> {
-    const lane = canonicalJson(key);
-    return this.#link.request(ownerOf(this.#layout, agent, lane)!, { op: 'state', owner: stateOwner(agent.name, lane).owner });
+    const encodedKey = canonicalJson(key);
+    return this.#link.request(owningPartition(this.#layout, agent, encodedKey)!, { op: 'state', owner: stateOwner(agent.name, encodedKey).owner });
   }
 
   async #send(given: Contract, data: unknown, how: string | SendOptions | undefined, isCall: boolean): Promise<Receipt> {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
     const [, input] = acceptInput(this.#inputs, given, data, how, newId());
-    const receipt = await this.#sender.send(inputFor(this.#inputs, input.type), isCall ? { ...input, isCall } : input);
+    const receipt = await this.#sender.send(requireInputContract(this.#inputs, input.type), isCall ? { ...input, isCall } : input);
     if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
     return receipt;
   }
 
   /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. */
-  async #addressing<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
+  async #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
     checkArgument(owner, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
       const [part] = await this.access.parts(name);
       return part === undefined || part.id === name ? null : part.id;
     };
-    return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? idOfName(given));
+    return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? deriveMessageId(given));
   }
 
   async #result(id: string, signal?: AbortSignal): Promise<unknown> {
     const poll = (partition: number): Promise<unknown> =>
       (this.#pollers[partition] ??= new ResultPoller(this.#link, partition)).result(id, signal);
-    const home = await this.#homeOf(id);
+    const home = await this.#homePartition(id);
     // A fleet that was migrated from SQLite has inputs in its first partition whose ids do not encode a partition.
     const mayBeImported = home !== 0 && this.#layout.common.length === 1;
     return poll(home).catch(async (error: unknown) => {
@@ -177,7 +177,7 @@ export class FleetRouter {
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
     const send = (): Promise<boolean> =>
-      this.#addressing('signal', id, (own) => this.#whereOpen(own, { op: 'signal', id: own, name, data: value, key, person }));
+      this.#withResolvedId('signal', id, (own) => this.#sendWhereOpen(own, { op: 'signal', id: own, name, data: value, key, person }));
     const sent = this.#signals.get(id)?.then(send, send) ?? send();
     this.#signals.set(id, sent);
     try {
@@ -188,22 +188,22 @@ export class FleetRouter {
   }
 
   async #cancel(id: string, person?: string): Promise<boolean> {
-    return this.#whereOpen(id, { op: 'cancel', id, key: randomUUID(), person });
+    return this.#sendWhereOpen(id, { op: 'cancel', id, key: randomUUID(), person });
   }
 
   /**
    * Sends a signal or a cancellation to one partition after another, until one has the message open. The home partition comes
    * first. It reaches all work of an input, but a retried dead letter or an emitted message can be anywhere.
    */
-  async #whereOpen(id: string, request: PartitionRequest): Promise<boolean> {
-    const home = await this.#homeOf(id);
+  async #sendWhereOpen(id: string, request: PartitionRequest): Promise<boolean> {
+    const home = await this.#homePartition(id);
     // A partition journals even a signal that it does not accept. With regions, ask first, so that the data stays out of other
     // regions.
     const asksFirst = request.op === 'signal' && this.#link.all.some((one) => this.#link.crossesRegions(0, one));
-    const question = { op: 'ask', room: FLOW_ROOM, question: { ask: 'takes-signal', id } } as const;
+    const question = { op: 'ask', room: FLOW_ACTOR, question: { ask: 'takes-signal', id } } as const;
     for (const partition of [home, ...this.#link.all.filter((one) => one !== home)]) {
       const ask = (asked: PartitionRequest): Promise<boolean | null> =>
-        partition === home ? this.#link.insist(partition, asked) : this.#link.request(partition, asked);
+        partition === home ? this.#link.requestUntilAnswered(partition, asked) : this.#link.request(partition, asked);
       if ((!asksFirst || (await ask(question)) !== false) && (await ask(request)) === true) return true;
     }
     return false;
@@ -215,7 +215,7 @@ export class FleetRouter {
    */
   async #settled(): Promise<void> {
     for (let before = ''; ;) {
-      const received = (await Promise.all(this.#link.all.map((one) => this.#link.insist<number>(one, { op: 'settled' })))).join();
+      const received = (await Promise.all(this.#link.all.map((one) => this.#link.requestUntilAnswered<number>(one, { op: 'settled' })))).join();
       if (received === before) return;
       before = received;
     }
@@ -255,14 +255,14 @@ export class FleetRouter {
       types,
       start: async (name, from) => {
         if (from === 'latest') await this.#flushOutputs();
-        return link.insist(OUTPUT_PARTITION, { op: 'start', name, ...(from === undefined ? {} : { from }) });
+        return link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'start', name, ...(from === undefined ? {} : { from }) });
       },
       read: async (after, wait, signal) => {
         if (!wait) await this.#flushOutputs();
-        const page = link.insist<FlowOutput[]>(OUTPUT_PARTITION, { op: 'read', after, wait });
+        const page = link.requestUntilAnswered<FlowOutput[]>(OUTPUT_PARTITION, { op: 'read', after, wait });
         return unlessAborted(page, signal).catch((error: unknown) => (signal?.aborted === true ? [] : Promise.reject(error)));
       },
-      acknowledge: (name, number) => link.insist(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
+      acknowledge: (name, number) => link.requestUntilAnswered(OUTPUT_PARTITION, { op: 'acknowledge', name, number }),
     };
   }
 
@@ -275,7 +275,7 @@ export class FleetRouter {
     return Promise.all(this.#link.all.map((partition) => this.#link.request<T>(partition, request)));
   }
 
-  async #homeOf(id: string): Promise<number> {
+  async #homePartition(id: string): Promise<number> {
     const partition = partitionOfInput(id);
     return (await this.#link.has(partition)) ? partition : 0;
   }

@@ -5,12 +5,12 @@
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type FlowAgent, type Layout, orderingKeyOf, ownerOf, placedWith, receivedTypes, spread } from '../../flow/core/index.ts';
+import { type FlowAgent, type Layout, readOrderingKey, owningPartition, placementAgent, receivedTypes, hashToPartition } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
-import { keyOfName } from '../../flow/client.ts';
+import { idempotencyKeyForName } from '../../flow/client.ts';
 import { decodeError } from '../wire.ts';
 import type { PartitionLink } from './link.ts';
-import { fitting, type Outcome, type SentInput } from './requests.ts';
+import { takeBatch, type Outcome, type SentInput } from './requests.ts';
 
 const BATCH_MAX = 512;
 
@@ -74,28 +74,28 @@ export class Sender {
       .filter((agent) =>
         input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
       )
-      .map((agent) => ({ name: placedWith(agent, input.type, input.value) ?? agent.name, order: agent.order }));
-    const key = orderingKeyOf(contract, input.value);
+      .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
+    const key = readOrderingKey(contract, input.value);
     // A message must be findable by its sender-chosen id alone, so that id determines its partition, which also recognises a
     // duplicate.
     const name =
-      input.options?.name === undefined || input.idempotencyKey !== boundedKey(keyOfName(input.options.name)!)
+      input.options?.name === undefined || input.idempotencyKey !== boundedKey(idempotencyKeyForName(input.options.name)!)
         ? undefined
         : input.options.name;
-    const owner = name === undefined ? ownerOf(layout, receivers[0]!, key) : undefined;
+    const owner = name === undefined ? owningPartition(layout, receivers[0]!, key) : undefined;
     const send: Send = {
       ...Promise.withResolvers<Receipt>(),
       input,
-      partition: owner ?? spread(layout, receivers[0]!, name ?? input.idempotencyKey),
+      partition: owner ?? hashToPartition(layout, receivers[0]!, name ?? input.idempotencyKey),
       chars: JSON.stringify(input).length,
       needsClaim: name === undefined && layout.count > 1 && contract.orderingKey !== null && input.idempotencyKey !== input.id,
       lanes: receivers.flatMap((agent) => {
-        const keeper = ownerOf(layout, agent, key);
-        return keeper === undefined ? [] : [[agent.order === 'all' ? agent.name : `${agent.name}/${key}`, keeper] as const];
+        const laneOwner = owningPartition(layout, agent, key);
+        return laneOwner === undefined ? [] : [[agent.order === 'all' ? agent.name : `${agent.name}/${key}`, laneOwner] as const];
       }),
       queued: null,
     };
-    if (!send.needsClaim && this.#unclaimed.length === 0) this.#order(send);
+    if (!send.needsClaim && this.#unclaimed.length === 0) this.#enqueueInOrder(send);
     else if (this.#unclaimed.push(send) === 1) queueMicrotask(() => void this.#claimAll());
     return send.promise;
   }
@@ -108,7 +108,7 @@ export class Sender {
       try {
         const partitions = claims.length === 0 ? [] : await this.#claim(claims);
         for (const [i, send] of claiming.entries()) send.partition = partitions[i]!;
-        for (const send of batch) this.#order(send);
+        for (const send of batch) this.#enqueueInOrder(send);
       } catch (error) {
         for (const { reject } of batch) reject(this.#link.closed.reason ?? error);
       }
@@ -117,7 +117,7 @@ export class Sender {
   }
 
   /** Queues an input. If its predecessor in a lane goes to another partition, it first waits until that has arrived. */
-  #order(send: Send): void {
+  #enqueueInOrder(send: Send): void {
     const { input, partition } = send;
     const id = (input.id.slice(0, -2) + partition.toString(16).padStart(2, '0')) as Id;
     send.input = { ...input, id, idempotencyKey: input.idempotencyKey === input.id ? id : input.idempotencyKey };
@@ -140,7 +140,7 @@ export class Sender {
   async #sendAll(partition: number): Promise<void> {
     const queue = this.#queues[partition]!;
     while (queue.length > 0) {
-      const batch = fitting(queue.slice(0, BATCH_MAX), ({ chars }) => chars);
+      const batch = takeBatch(queue.slice(0, BATCH_MAX), ({ chars }) => chars);
       const owners = new Set(batch.flatMap(({ lanes }) => lanes.map(([, owner]) => owner)));
       const request = {
         op: 'send',
@@ -148,7 +148,7 @@ export class Sender {
         via: [...owners].filter((one) => one !== partition),
       } as const;
       try {
-        for (const [i, outcome] of (await this.#link.insist<Outcome<Receipt>[]>(partition, request)).entries())
+        for (const [i, outcome] of (await this.#link.requestUntilAnswered<Outcome<Receipt>[]>(partition, request)).entries())
           if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
           else batch[i]!.resolve(outcome.value);
       } catch (error) {

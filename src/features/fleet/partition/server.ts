@@ -9,7 +9,7 @@ import type { Blobs, ControlAnswer, ControlRequest } from '../../../runtime/embe
 import type { FlowClient } from '../../flow/client.ts';
 import {
   AdvanceIntent,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type FlowStatus,
   OUTPUT_PARTITION,
   STATE_TABLE,
@@ -21,7 +21,7 @@ import { PARTS_MAX } from '../../flow/core/state.ts';
 import type { Flow, Receipt } from '../../flow/index.ts';
 import { readState } from '../../flow/state-text.ts';
 import { decodeValue } from '../../flow/values.ts';
-import { accessOf } from '../../flow/open.ts';
+import { localMessageAccess } from '../../flow/open.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../remote-access.ts';
 import type { OutputLog } from '../subscriptions.ts';
@@ -29,7 +29,7 @@ import { Jobs } from '../users/jobs.ts';
 import { askOpenPartition } from '../users/methods.ts';
 import { decodeError, encodeError } from '../wire.ts';
 import { receiveBlob } from './blob-transfer.ts';
-import { fitting, isPassing, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
+import { takeBatch, isTransientPartitionError, type Outcome, type PartitionAnswer, type PartitionRequest } from './requests.ts';
 import { ResultWatch } from './result-watch.ts';
 
 const ANSWER_MS = 2_000; // a slower request is answered with `pending`, well before the sender times out
@@ -54,7 +54,7 @@ export class PartitionServer {
   constructor(served: ServedPartition) {
     this.#served = served;
     this.#results = new ResultWatch(served.client);
-    this.#messages = new AccessServer(accessOf(served.client, () => served.flow.approvals()));
+    this.#messages = new AccessServer(localMessageAccess(served.client, () => served.flow.approvals()));
   }
 
   async answer({ token, request }: ControlRequest): Promise<ControlAnswer> {
@@ -85,7 +85,7 @@ export class PartitionServer {
     } catch (thrown) {
       const error = encodeError(thrown);
       const isBusy = thrown instanceof OverloadedError && (request.op === 'send' || request.op === 'transfer');
-      return isBusy || isPassing(error) ? { again: error.message } : { error };
+      return isBusy || isTransientPartitionError(error) ? { again: error.message } : { error };
     }
   }
 
@@ -134,11 +134,11 @@ export class PartitionServer {
       case 'flush-outputs':
         return client.transferred([OUTPUT_PARTITION]);
       case 'outputs':
-        return fitting(await flow.outputs(request.after, request.limit));
+        return takeBatch(await flow.outputs(request.after, request.limit));
       case 'start':
         return log.start(request.name, request.from);
       case 'read':
-        return fitting(await log.read(request.after, request.wait));
+        return takeBatch(await log.read(request.after, request.wait));
       case 'acknowledge':
         return log.acknowledge(request.name, request.number);
       default:
@@ -160,7 +160,7 @@ export class PartitionServer {
     );
     // On a transient error the sender repeats the whole batch, and the inputs that were accepted are then deduplicated.
     for (const one of outcomes)
-      if ('error' in one && (isPassing(one.error) || one.error.code === 'overloaded')) throw decodeError(one.error);
+      if ('error' in one && (isTransientPartitionError(one.error) || one.error.code === 'overloaded')) throw decodeError(one.error);
     if (via.length > 0) await client.transferred(via);
     return outcomes;
   }
@@ -177,7 +177,7 @@ export class PartitionServer {
 
   async #state(owner: string): Promise<unknown> {
     const { flow, blobs } = this.#served;
-    const records = await flow.host.read(FLOW_ROOM, { table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX });
+    const records = await flow.host.read(FLOW_ACTOR, { table: STATE_TABLE, prefix: statePrefix(owner), limit: PARTS_MAX });
     const { text } = await readState(
       blobs,
       records.map(({ value }) => value as StatePart),
@@ -188,6 +188,6 @@ export class PartitionServer {
 
   #totals(): Promise<StreamTotals> {
     const { client, flow } = this.#served;
-    return client.guard(() => flow.host.ask(FLOW_ROOM, { ask: 'streams' }) as Promise<StreamTotals>);
+    return client.guard(() => flow.host.ask(FLOW_ACTOR, { ask: 'streams' }) as Promise<StreamTotals>);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { hostAddress } from '../../../platform/host-address.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { Metrics } from '../../../runtime/embedded/index.ts';
@@ -26,7 +26,7 @@ import type { Holders } from '../users/types.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
 import { NodeLimits } from './node-limits.ts';
-import { type OpenPartition, openPartition, planOf } from './open.ts';
+import { type OpenPartition, openPartition, toFlowPlan } from './open.ts';
 import { FleetRouter, type RoutedMethods } from './router.ts';
 import { mergeStatus } from './status.ts';
 import { FleetTables } from './tables.ts';
@@ -82,7 +82,7 @@ export async function startPartitions(
   const closed = new AbortController();
   setMaxListeners(0, closed.signal);
   const tables = new FleetTables(node.database, fleet, closed.signal);
-  const { layout, placements } = await tables.settle(definition, created, node.labels);
+  const { layout, placements } = await tables.register(definition, created, node.labels);
   const link = new PartitionLink({
     fleet,
     count: placements.length,
@@ -103,7 +103,7 @@ export async function startPartitions(
     status: (number, signal) =>
       node.view.owners.some((one) => one.host === partitionHost(fleet, number) && one.node === null)
         ? Promise.reject(new SkeinError('unreachable', 'no node holds the partition'))
-        : link.insist(number, { op: 'status' }, AbortSignal.any([signal, link.closed])),
+        : link.requestUntilAnswered(number, { op: 'status' }, AbortSignal.any([signal, link.closed])),
   };
   const compose = (until: AbortSignal, own: RecallStore = memory, partition = 0): ComposedFleet =>
     definition.compose({
@@ -118,7 +118,7 @@ export async function startPartitions(
   const router = new FleetRouter({
     link,
     layout,
-    plan: planOf(compose(stopping)),
+    plan: toFlowPlan(compose(stopping)),
     claim: (claims) => tables.claim(claims),
     home: node.home,
     stopping,
@@ -126,7 +126,7 @@ export async function startPartitions(
   const takeRate = (agent: string, limit: RateLimit): Promise<number> =>
     tables.takeRate(agent, limit).catch(async (error: unknown) => {
       if (link.closed.aborted) return 1; // the node is closing and no partition is open, so the value is unused
-      node.report('error', `the rate limit of ${agent} cannot be read, so it starts nothing: ${messageOf(error)}`);
+      node.report('error', `the rate limit of ${agent} cannot be read, so it starts nothing: ${errorMessage(error)}`);
       await sleep(RATE_RETRY_MS, undefined, { ref: false });
       return takeRate(agent, limit);
     });
@@ -176,7 +176,7 @@ export async function startPartitions(
     }
     return { drain: (how) => partition.drain(how), close: () => partition.close().finally(() => held.delete(partition)) };
   };
-  const host = fleetHost(fleet, router, held);
+  const host = createHostFacade(fleet, router, held);
   const status: Flow['status'] = async () => {
     // A partition that is closing may fail to answer.
     const parts = await Promise.allSettled([...held].map(({ server }) => server.status()));
@@ -211,7 +211,7 @@ export async function startPartitions(
 async function expireClaims(tables: FleetTables, node: ClusterNode, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     await tables.expireClaims().catch((error: unknown) => {
-      if (!signal.aborted) node.report('warn', `expired idempotency keys were not deleted: ${messageOf(error)}`);
+      if (!signal.aborted) node.report('warn', `expired idempotency keys were not deleted: ${errorMessage(error)}`);
     });
     await sleep(EXPIRE_EVERY_MS, undefined, { signal }).catch(() => {});
   }
@@ -221,7 +221,7 @@ async function expireClaims(tables: FleetTables, node: ClusterNode, signal: Abor
  * Builds the `host` property of a clustered fleet, which has no single host. Queries and alerts work, and the other members
  * throw.
  */
-function fleetHost(fleet: string, router: FleetRouter, held: ReadonlySet<OpenPartition>): OpenHost {
+function createHostFacade(fleet: string, router: FleetRouter, held: ReadonlySet<OpenPartition>): OpenHost {
   const refuse = (member: string) => (): never => {
     throw new SkeinError(
       'unsupported',
@@ -232,7 +232,7 @@ function fleetHost(fleet: string, router: FleetRouter, held: ReadonlySet<OpenPar
   const host = {
     ...(Object.fromEntries(refused) as Pick<OpenHost, 'say' | 'deliver' | 'find' | 'read' | 'adopt' | 'release' | 'close'>),
     address: hostAddress('flow', partitionHost(fleet, 0)),
-    ask: (room: string, question: unknown) => router.ask(room, question),
+    ask: (actor: string, question: unknown) => router.ask(actor, question),
     get alerts() {
       return [...held].flatMap(({ flow }) => flow.host.alerts);
     },

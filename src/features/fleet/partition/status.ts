@@ -60,6 +60,6 @@ function latencies(parts: readonly Pick<AgentStatus, 'p50' | 'p95'>[]): Pick<Age
   return { p50: highest('p50'), p95: highest('p95') };
 }
 
-function sum<T>(parts: readonly T[], valueOf: (part: T) => number): number {
-  return parts.reduce((total, part) => total + valueOf(part), 0);
+function sum<T>(parts: readonly T[], select: (part: T) => number): number {
+  return parts.reduce((total, part) => total + select(part), 0);
 }

@@ -6,16 +6,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { type Database, despiteOutage, migrate } from '../../../runtime/postgres/index.ts';
-import { burstOf, type Layout, type RateLimit } from '../../flow/core/index.ts';
+import { type Database, retryDuringOutage, migrate } from '../../../runtime/postgres/index.ts';
+import { burstSize, type Layout, type RateLimit } from '../../flow/core/index.ts';
 import { isLive, readRoster } from '../cluster/roster.ts';
 import type { Labels } from '../cluster/options.ts';
 import { partitionHost } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
-import { addedPartitions, dividePartitions, layoutOf, type Placement } from './placement.ts';
+import { addedPartitions, dividePartitions, buildLayout, type Placement } from './placement.ts';
 import type { KeyClaim } from './sender.ts';
 
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.fleet_partition (
     fleet text NOT NULL, number integer NOT NULL, name text NOT NULL, host text NOT NULL, placement jsonb,
     PRIMARY KEY (fleet, number)
@@ -73,13 +73,13 @@ export class FleetTables {
    * Registers the fleet's definition: stores new placements, checks it against the stored ones, and publishes its offers.
    * `labels` are the node's.
    */
-  async settle(
+  async register(
     { agents, offers }: Pick<FleetDefinition, 'agents' | 'offers'>,
     count: number,
     labels: Labels,
   ): Promise<StoredLayout> {
     const [fleet, plans] = [this.#fleet, agents.map(({ plan }) => plan)];
-    await migrate(this.#database, 'partitions', STEPS);
+    await migrate(this.#database, 'partitions', MIGRATIONS);
     return this.#database.transaction(async (transaction) => {
       const insert = (table: string, rows: readonly object[]): Promise<unknown> =>
         transaction.query(
@@ -99,7 +99,7 @@ export class FleetTables {
           `a new placement adds partitions to the fleet ${fleet}, which the version of Skein on the node ${old.name} cannot reach: upgrade every node first`,
         );
       const before = new Map((await select<{ agent: string }>('fleet_agent')).map(({ agent, placement }) => [agent, placement]));
-      const layout = layoutOf(fleet, plans, placements, before);
+      const layout = buildLayout(fleet, plans, placements, before);
       const partitions = placements.map((placement, number) => {
         const name = partitionHost(fleet, number);
         return { number, name, host: hostId('flow', name), placement };
@@ -133,7 +133,7 @@ export class FleetTables {
 
   /** Resolves with a number of attempts once the cluster's rate limit lets them start. */
   async takeRate(agent: string, limit: RateLimit): Promise<number> {
-    const [intervalMs, burst] = [limit.perMs / limit.max, burstOf(limit)];
+    const [intervalMs, burst] = [limit.perMs / limit.max, burstSize(limit)];
     const count = Math.max(1, Math.min(burst, Math.floor(GRANT_MS / intervalMs)));
     const values = [this.#fleet, agent, `${limit.max}/${limit.perMs}`, count * intervalMs, burst * intervalMs];
     for (;;) {
@@ -151,6 +151,6 @@ export class FleetTables {
   }
 
   #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {
-    return despiteOutage(() => this.#database.query<Row>(text, values), this.#closed);
+    return retryDuringOutage(() => this.#database.query<Row>(text, values), this.#closed);
   }
 }

@@ -13,22 +13,22 @@ import {
 } from '../../../runtime/embedded/store/search-tables.ts';
 import { isFinal, isListed } from '../inspect/rows.ts';
 import type { MessageCommit } from './commits.ts';
-import { type Entry, hashTerm, letterAgent, letterEntry, type Secret, termsOf } from './entry.ts';
+import { type Entry, hashTerm, letterAgent, letterEntry, type Secret, indexTerms } from './entry.ts';
 
-export interface Indexed extends Omit<IndexRow, 'value'> {
+export interface IndexedRow extends Omit<IndexRow, 'value'> {
   readonly entry: Entry;
 }
 
-export function parseRow({ position, id, letter, value }: IndexRow): Indexed {
+export function parseRow({ position, id, letter, value }: IndexRow): IndexedRow {
   return { position, id, letter, entry: JSON.parse(value) as Entry };
 }
 
-export class Batch {
+export class IndexBatch {
   /** The last position that was assigned, without `OPEN_POSITION`. */
   position: number;
   /** The rows before the batch, and (`#rows`) after it, by item key. */
-  readonly #stored: ReadonlyMap<string, Indexed>;
-  readonly #rows: Map<string, Indexed>;
+  readonly #stored: ReadonlyMap<string, IndexedRow>;
+  readonly #rows: Map<string, IndexedRow>;
   readonly #itemOfLetter = new Map<string | null, string>();
 
   /** `stored` has the rows of all messages and dead letters that the commits mention. */
@@ -41,7 +41,7 @@ export class Batch {
 
   apply({ at, items, letters, returned, views }: MessageCommit): void {
     this.position = Math.max(this.position, at * POSITIONS_PER_MS);
-    const ended: Indexed[] = [];
+    const ended: IndexedRow[] = [];
     for (const [item, entry] of items) {
       const known = this.#rows.get(item);
       if (entry !== null) this.#update(item, entry, known);
@@ -70,7 +70,7 @@ export class Batch {
   changes(secret: Secret, prunedBefore: number): Pick<IndexChange, 'removed' | 'added'> {
     const hashes = new Map<string, number>();
     const hash = (term: string): number => hashes.get(term) ?? hashes.set(term, hashTerm(secret, term)).get(term)!;
-    const isKept = ({ position, letter, entry }: Indexed): boolean =>
+    const isKept = ({ position, letter, entry }: IndexedRow): boolean =>
       position >= OPEN_POSITION || letter !== null || (position >= prunedBefore * POSITIONS_PER_MS && isListed(entry));
     return {
       removed: [...this.#stored].filter(([item, row]) => this.#rows.get(item) !== row).map(([, row]) => row.position),
@@ -81,12 +81,12 @@ export class Batch {
           id,
           letter,
           value: JSON.stringify(entry),
-          terms: [...new Set(termsOf(entry).map(hash))],
+          terms: [...new Set(indexTerms(entry).map(hash))],
         })),
     };
   }
 
-  #update(item: string, given: Entry, known: Indexed | undefined): void {
+  #update(item: string, given: Entry, known: IndexedRow | undefined): void {
     const idempotencyKey = given.idempotencyKey ?? known?.entry.idempotencyKey;
     const entry = idempotencyKey === given.idempotencyKey ? given : { ...given, idempotencyKey };
     if (entry.isForwarded === true && idempotencyKey === undefined) return void this.#rows.delete(item);
@@ -95,7 +95,7 @@ export class Batch {
     this.#rows.set(item, { position, id: item.slice(-32), letter: null, entry });
   }
 
-  #fail(letter: DeadLetter, ended: readonly Indexed[]): void {
+  #fail(letter: DeadLetter, ended: readonly IndexedRow[]): void {
     const { id: own, entry: failure } = letterEntry(letter);
     // The dead letters of earlier releases do not name their message, so look for it among those that ended in the same commit.
     const candidates = (letter.resume === undefined ? ended : [])

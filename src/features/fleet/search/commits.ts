@@ -2,22 +2,22 @@
  * Extracts from a journaled commit the changes to messages and dead letters, for the message search index. It understands the
  * journals of every release, and does no I/O.
  */
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
-import { type Json, messageOf } from '../../../core/kernel/index.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
+import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { type JournalRow, parseInputs } from '../../../runtime/embedded/store/journal-rows.ts';
 import { unpackWritesTo } from '../../../runtime/embedded/store/packing.ts';
 import {
   type EndedView,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type FlowMessage,
   ITEM_TABLE,
   type ItemRecord,
   STATUS_SUFFIX,
   VIEW_TABLE,
 } from '../../flow/core/index.ts';
-import { rowOfItem } from '../inspect/rows.ts';
+import { toMessageRow } from '../inspect/rows.ts';
 import type { Entry } from './entry.ts';
 
 const TABLES = [ITEM_TABLE, VIEW_TABLE, DEAD_TABLE];
@@ -45,7 +45,7 @@ export function readCommits(rows: readonly JournalRow[], decrypt: (text: string)
     try {
       return readCommit(parts, decrypt);
     } catch (cause) {
-      const what = `commit ${parts[0]!.sequence} of the journal cannot be indexed (${messageOf(cause)})`;
+      const what = `commit ${parts[0]!.sequence} of the journal cannot be indexed (${errorMessage(cause)})`;
       throw new StoreError('corrupt', `${what}: run skein verify --all`, { cause });
     }
   });
@@ -62,7 +62,7 @@ function readCommit(rows: readonly JournalRow[], decrypt: (text: string) => stri
         commit.returned.add(input.key);
   }
   for (const { room, table, key, value } of rows.flatMap((row) => unpackWritesTo(TABLES, row.writes))) {
-    if (room !== (table === DEAD_TABLE ? HOST_ROOM : FLOW_ROOM)) continue;
+    if (room !== (table === DEAD_TABLE ? HOST_ACTOR : FLOW_ACTOR)) continue;
     const record: unknown = value === null ? null : JSON.parse(decrypt(value));
     if (table === DEAD_TABLE) commit.letters.push([key, record as DeadLetter | null]);
     else if (table === ITEM_TABLE) commit.items.push([key, record === null ? null : itemEntry(key, record as Json, keys)]);
@@ -76,7 +76,7 @@ export function itemEntry(item: string, value: Json, keys: ReadonlyMap<string, s
   const { agent, type, orderingKey, user, view, cancelled, message, correlation } = value as unknown as ItemRecord & {
     message?: FlowMessage;
   };
-  const [id, row, cause] = [item.slice(-32), rowOfItem(item, value), message?.correlation ?? correlation];
+  const [id, row, cause] = [item.slice(-32), toMessageRow(item, value), message?.correlation ?? correlation];
   const idempotencyKey = keys.get(id) === `id/${view?.name}` ? undefined : keys.get(id);
   if (row === null) return { agent, type, state: 'completed', idempotencyKey, isForwarded: true };
   const key = orderingKey === undefined ? undefined : unquoted(orderingKey);

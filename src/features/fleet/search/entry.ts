@@ -2,11 +2,11 @@
  * An entry of the message search index, which describes one message at one agent, and the terms under which it is found. Terms
  * are stored as keyed hashes. Does no I/O.
  */
-import { type DeadLetter, messageIn } from '../../../core/contracts/host.ts';
+import { type DeadLetter, letterMessageId } from '../../../core/contracts/host.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { hashKey } from '../../../core/structures/index.ts';
-import { type Attributes, FLOW_ROOM } from '../../flow/core/index.ts';
-import { userIn } from '../../flow/core/users.ts';
+import { type Attributes, FLOW_ACTOR } from '../../flow/core/index.ts';
+import { userFromSession } from '../../flow/core/users.ts';
 import { isListed, type MessageState } from '../inspect/rows.ts';
 
 export interface Entry {
@@ -39,18 +39,18 @@ export type Secret = readonly [number, number];
 
 /** Each kind of term has its own prefix. Values of all fields share one, so that free text needs a single lookup. */
 export const TERMS = {
-  value: (value: string | number | boolean): string => `v${fold(String(value))}`,
+  value: (value: string | number | boolean): string => `v${normalizeTerm(String(value))}`,
   word: (word: string): string => `w${word}`,
   state: (state: MessageState): string => `s${state}`,
-  forwarded: (idempotencyKey: string): string => `f${fold(idempotencyKey)}`,
+  forwarded: (idempotencyKey: string): string => `f${normalizeTerm(idempotencyKey)}`,
 };
 
 const hash = new Int32Array(2);
 
-export function termsOf(entry: Entry): string[] {
+export function indexTerms(entry: Entry): string[] {
   if (entry.isForwarded === true) return [TERMS.forwarded(entry.idempotencyKey!)];
   if (!isListed(entry)) return [];
-  return [TERMS.state(entry.state), ...valuesOf(entry).map(TERMS.value), ...errorWords(entry).map(TERMS.word)];
+  return [TERMS.state(entry.state), ...searchableValues(entry).map(TERMS.value), ...errorWords(entry).map(TERMS.word)];
 }
 
 /** Hashes a term to 48 bits. Hashes can collide, so a search checks the rows that it finds. */
@@ -59,7 +59,7 @@ export function hashTerm(secret: Secret, term: string): number {
   return (hash[1]! & 0xffff) * 2 ** 32 + (hash[0]! >>> 0);
 }
 
-export function valuesOf({ agent, type, correlation, name, key, idempotencyKey, user, attributes = {} }: Entry): string[] {
+export function searchableValues({ agent, type, correlation, name, key, idempotencyKey, user, attributes = {} }: Entry): string[] {
   const values = [agent, ...typeNames(type), correlation, name, key, idempotencyKey, user, ...Object.values(attributes)];
   return values.filter((value) => value !== undefined).map(String);
 }
@@ -75,11 +75,11 @@ export function errorWords({ error, errorClass = '', step = '' }: Entry): string
 
 /** Splits text into words. In scripts that are written without spaces, each character is a word. */
 export function splitWords(text: string): string[] {
-  const spaced = fold(text).replaceAll(/[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]/gu, ' $& ');
+  const spaced = normalizeTerm(text).replaceAll(/[\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}\p{sc=Thai}]/gu, ' $& ');
   return spaced.match(/[\p{L}\p{M}\p{N}]+/gu) ?? [];
 }
 
-export function fold(text: string): string {
+export function normalizeTerm(text: string): string {
   return text.trim().normalize().toLowerCase();
 }
 
@@ -94,15 +94,15 @@ export function letterEnvelope({ bytes }: DeadLetter): Partial<Envelope> {
 
 /** The agent of a fleet or flow that a dead letter was addressed to, if any. */
 export function letterAgent({ kind, audience }: DeadLetter): string | undefined {
-  return kind === 'own' ? audience.split(`/${FLOW_ROOM}/`)[1] : undefined;
+  return kind === 'own' ? audience.split(`/${FLOW_ACTOR}/`)[1] : undefined;
 }
 
 /** Builds an entry from a dead letter alone. */
 export function letterEntry(letter: DeadLetter): { readonly id: string; readonly entry: Entry } {
   const { correlation, session = '' } = letterEnvelope(letter);
   const { type, detail, error, resume } = letter;
-  const id = resume?.message ?? messageIn(letter) ?? letter.key;
-  const about = { correlation: correlation === id ? undefined : correlation, ...(letter.kind === 'own' && userIn({ session })) };
+  const id = resume?.message ?? letterMessageId(letter) ?? letter.key;
+  const about = { correlation: correlation === id ? undefined : correlation, ...(letter.kind === 'own' && userFromSession({ session })) };
   const failure = { error: detail, errorClass: error?.name, step: resume?.step };
   return { id, entry: { agent: letterAgent(letter) ?? letter.room, type, state: 'failed', ...about, ...failure } };
 }

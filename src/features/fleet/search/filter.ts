@@ -4,7 +4,7 @@ import { userKey } from '../../../core/protocol/user-key.ts';
 import type { Attributes } from '../../flow/core/index.ts';
 import { isFinal, MESSAGE_STATES, type MessageState } from '../inspect/rows.ts';
 import { withoutEncrypted } from '../inspect/values.ts';
-import { type Entry, errorWords, fold, splitWords, TERMS, typeNames, valuesOf } from './entry.ts';
+import { type Entry, errorWords, normalizeTerm, splitWords, TERMS, typeNames, searchableValues } from './entry.ts';
 
 /** A message must match every field that is given. */
 export interface MessageFilter {
@@ -28,7 +28,7 @@ export interface MessageFilter {
   readonly until?: number;
 }
 
-/** Whether an entry matches. Pass it through `masked` first, so that a filter cannot be used to guess an encrypted value. */
+/** Whether an entry matches. Pass it through `maskEncrypted` first, so that a filter cannot be used to guess an encrypted value. */
 export function matches(filter: MessageFilter, id: string, at: number, entry: Entry): boolean {
   const { q, key, user, error, state = entry.state, attributes = [], since = 0, until = Infinity } = filter;
   const own = new Map(Object.entries(entry.attributes ?? {}).map(([name, value]) => [name, String(value)]));
@@ -45,11 +45,11 @@ export function matches(filter: MessageFilter, id: string, at: number, entry: En
     (error === undefined || hasPhrase(entry, error)) &&
     (q === undefined ||
       hasPhrase(entry, q) ||
-      hasValue([id, entry.state, ...valuesOf(entry), ...Array.from(own, (pair) => pair.join('='))], q))
+      hasValue([id, entry.state, ...searchableValues(entry), ...Array.from(own, (pair) => pair.join('='))], q))
   );
 }
 
-export function masked(entry: Entry, encrypted: readonly string[]): Entry {
+export function maskEncrypted(entry: Entry, encrypted: readonly string[]): Entry {
   if (encrypted.length === 0) return entry;
   // Masked as a list and not an object, because an encrypted field may itself be called `key` or `error`.
   const parts: Json = [entry.attributes ?? null, entry.key ?? null, entry.error ?? null];
@@ -74,7 +74,7 @@ export function termLists({ q, id, key, user, attributes = [], error, state, age
   if (error !== undefined) conditions.push(phrase(error));
   if (q !== undefined) {
     const asAttribute = q.includes('=') ? anyForm(q.slice(q.indexOf('=') + 1)) : [];
-    const asState = MESSAGE_STATES.filter((one) => one === fold(q)).map((one) => [TERMS.state(one)]);
+    const asState = MESSAGE_STATES.filter((one) => one === normalizeTerm(q)).map((one) => [TERMS.state(one)]);
     conditions.push([...anyForm(q), ...phrase(q), ...asAttribute, ...asState]);
   }
   return conditions.reduce((lists, options) => lists.flatMap((list) => options.map((terms) => list.concat(terms))), [[]]);
@@ -86,8 +86,8 @@ export function storedForms(text: string): string[] {
 }
 
 function hasValue(values: readonly string[], text: string): boolean {
-  const wanted = new Set(storedForms(text).map(fold));
-  return values.some((value) => wanted.has(fold(value)));
+  const wanted = new Set(storedForms(text).map(normalizeTerm));
+  return values.some((value) => wanted.has(normalizeTerm(value)));
 }
 
 function hasPhrase(entry: Entry, text: string): boolean {

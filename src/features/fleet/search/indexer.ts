@@ -4,11 +4,11 @@
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { DEAD_TABLE, HOST_ROOM } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { POSITIONS_PER_MS, type SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
-import { FLOW_ROOM, ITEM_TABLE, RETAINED_TABLE } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE, RETAINED_TABLE } from '../../flow/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
-import { Batch } from './batch.ts';
+import { IndexBatch } from './batch.ts';
 import { type MessageCommit, readCommits } from './commits.ts';
 import type { Secret } from './entry.ts';
 
@@ -98,7 +98,7 @@ async function indexPage(partition: PartitionReader, tables: SearchTables): Prom
   const ids = new Set(commits.flatMap(({ items }) => items.map(([item]) => item.slice(-32))));
   for (const [, letter] of letters) if (letter?.resume !== undefined) ids.add(letter.resume.message);
   const ofLetters = letters.length === 0 ? [] : await tables.lookUp('letter', letters.map(([key]) => key).filter(isOwnLetter));
-  const batch = new Batch([...ofLetters, ...(await tables.lookUp('id', [...ids]))], position);
+  const batch = new IndexBatch([...ofLetters, ...(await tables.lookUp('id', [...ids]))], position);
   for (const commit of commits) batch.apply(commit);
 
   const state = JSON.stringify({ secret, cursor: page.cursor, position: batch.position } satisfies IndexerState);
@@ -121,10 +121,10 @@ export function isOwnLetter(key: string): boolean {
 async function withoutPruned(partition: PartitionReader, commits: MessageCommit[], before: number): Promise<MessageCommit[]> {
   const old = commits.filter(({ at }) => at < before);
   if (old.length === 0) return commits;
-  const keysOf = (part: 'items' | 'letters'): string[] => old.flatMap((commit) => commit[part].map(([key]) => key));
+  const changedKeys = (part: 'items' | 'letters'): string[] => old.flatMap((commit) => commit[part].map(([key]) => key));
   const records = await Promise.all([
-    ...[ITEM_TABLE, RETAINED_TABLE].map((table) => partition.records({ room: FLOW_ROOM, table, keys: keysOf('items') })),
-    partition.records({ room: HOST_ROOM, table: DEAD_TABLE, keys: keysOf('letters') }),
+    ...[ITEM_TABLE, RETAINED_TABLE].map((table) => partition.records({ room: FLOW_ACTOR, table, keys: changedKeys('items') })),
+    partition.records({ room: HOST_ACTOR, table: DEAD_TABLE, keys: changedKeys('letters') }),
   ]);
   const live = new Set(records.flat().map(({ key }) => key));
   const isKept = ([key, value]: readonly [string, unknown]): boolean => value === null || live.has(key);

@@ -4,9 +4,9 @@
  */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { ledgerLengthOf } from '../../../runtime/embedded/store/retention.ts';
+import { readLedgerLength } from '../../../runtime/embedded/store/retention.ts';
 
-const LOOK_EVERY_MS = 2000;
+const POLL_MS = 2000;
 /** With fewer new ledger entries than this, a search catches up by itself in about the time that a thread takes to start. */
 const ENTRIES_MIN = 10_000;
 
@@ -16,8 +16,8 @@ const ENTRIES_MIN = 10_000;
 export function keepIndexed(home: string, name: string, store: string): () => Promise<void> {
   let thread: Worker | null = null;
   let indexed = 0;
-  const look = (): void => {
-    const length = ledgerLengthOf(store);
+  const poll = (): void => {
+    const length = readLedgerLength(store);
     if (length - indexed < ENTRIES_MIN) return;
     indexed = length;
     thread = new Worker(new URL(`./index-thread${extname(import.meta.url)}`, import.meta.url), {
@@ -32,11 +32,11 @@ export function keepIndexed(home: string, name: string, store: string): () => Pr
   };
   const timer = setInterval(() => {
     try {
-      if (thread === null) look();
+      if (thread === null) poll();
     } catch {
       // The host itself reports an unreadable store.
     }
-  }, LOOK_EVERY_MS).unref();
+  }, POLL_MS).unref();
   return async () => {
     clearInterval(timer);
     await thread?.terminate();

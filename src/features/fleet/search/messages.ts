@@ -9,9 +9,9 @@ import { OPEN_POSITION, POSITIONS_PER_MS } from '../../../runtime/embedded/store
 import type { Attributes } from '../../flow/core/index.ts';
 import { isFinal, isListed, type MessageRow } from '../inspect/rows.ts';
 import { type FleetSource, readOutline } from '../inspect/source.ts';
-import { type Indexed, parseRow } from './batch.ts';
-import { type Entry, fold, letterEntry } from './entry.ts';
-import { masked, matches, type MessageFilter, termLists } from './filter.ts';
+import { type IndexedRow, parseRow } from './batch.ts';
+import { type Entry, normalizeTerm, letterEntry } from './entry.ts';
+import { maskEncrypted, matches, type MessageFilter, termLists } from './filter.ts';
 import { isOwnLetter } from './indexer.ts';
 import { forwardedKeys, type OpenIndex, rowsWith, withIndexes } from './open-index.ts';
 
@@ -61,12 +61,12 @@ export function findMessages(
 ): Promise<Hits> {
   return withIndexes(source.partitions, waitMs, async (indexes) => {
     const keys = await forwardedKeys(indexes, filter);
-    const ids = [...[filter.id ?? '', fold(filter.q ?? '')].filter(isId), ...keys.keys()];
+    const ids = [...[filter.id ?? '', normalizeTerm(filter.q ?? '')].filter(isId), ...keys.keys()];
     const search = async (index: OpenIndex): Promise<Hits['hits']> => {
       const { ledger, tables } = index;
       const end = after === undefined ? Infinity : after.position + Number(ledger > after.ledger);
       const hits = new Map<string, Hits['hits'][number]>();
-      const take = (row: Indexed): boolean => {
+      const take = (row: IndexedRow): boolean => {
         const { id, position } = row;
         const [entry, at] = [shownEntry(row, keys, encrypted), Math.floor((position % OPEN_POSITION) / POSITIONS_PER_MS)];
         const isHit = position < end && entry.isForwarded !== true && isListed(entry) && matches(filter, id, at, entry);
@@ -75,7 +75,7 @@ export function findMessages(
       };
       const scan = async (terms: readonly string[]): Promise<void> => {
         let count = 0;
-        for (const [from, below] of rangesOf(filter)) {
+        for (const [from, below] of positionRanges(filter)) {
           const range = { from, below: Math.min(below, end), limit: Math.min(READ_MAX, Math.max(READ_MIN, limit)) };
           for await (const row of rowsWith(index, terms, range)) if (take(row) && (count += 1) === limit) return; // oxlint-disable-line no-await-in-loop -- in order
         }
@@ -86,7 +86,7 @@ export function findMessages(
     };
     return {
       hits: (await Promise.all(indexes.map(search))).flat(),
-      notes: [...source.unread, ...notesOn(indexes)],
+      notes: [...source.unread, ...describeIndexGaps(indexes)],
       isComplete: source.unread.length === 0 && indexes.every(({ isCurrent }) => isCurrent),
     };
   });
@@ -122,11 +122,11 @@ export async function matchLetters<T extends { readonly host: string; readonly l
   });
 }
 
-function shownEntry({ id, entry }: Indexed, keys: ReadonlyMap<string, string>, encrypted: readonly string[]): Entry {
-  return masked({ ...entry, idempotencyKey: entry.idempotencyKey ?? keys.get(id) }, encrypted);
+function shownEntry({ id, entry }: IndexedRow, keys: ReadonlyMap<string, string>, encrypted: readonly string[]): Entry {
+  return maskEncrypted({ ...entry, idempotencyKey: entry.idempotencyKey ?? keys.get(id) }, encrypted);
 }
 
-function foundMessage({ id, letter, entry }: Indexed, at: number, host: string): FoundMessage {
+function foundMessage({ id, letter, entry }: IndexedRow, at: number, host: string): FoundMessage {
   const { agent, type, state, correlation = id, name = null, key = null, idempotencyKey = null, user = null } = entry;
   const { attributes = {}, error = null, errorClass = null, step = null } = entry;
   const deadLetter = letter === null ? null : { host, key: letter };
@@ -149,14 +149,14 @@ function foundMessage({ id, letter, entry }: Indexed, at: number, host: string):
   };
 }
 
-function rangesOf({ state, since = 0, until = Infinity }: MessageFilter): (readonly [from: number, below: number])[] {
+function positionRanges({ state, since = 0, until = Infinity }: MessageFilter): (readonly [from: number, below: number])[] {
   const offset = (time: number): number => Math.max(0, Math.min(OPEN_POSITION - 1, Math.ceil(time) * POSITIONS_PER_MS));
   if (state === undefined && since === 0 && until === Infinity) return [[0, OPEN_POSITION + offset(until)]];
   const bases = state === undefined ? [OPEN_POSITION, 0] : [isFinal(state) ? 0 : OPEN_POSITION];
   return bases.map((base) => [base + offset(since), base + offset(until)]);
 }
 
-function notesOn(indexes: readonly OpenIndex[]): string[] {
+function describeIndexGaps(indexes: readonly OpenIndex[]): string[] {
   const notes: string[] = [];
   const behind = indexes.filter(({ isCurrent }) => !isCurrent).map(({ at }) => at);
   const { problem } = indexes.find((index) => index.problem !== undefined) ?? {};

@@ -4,7 +4,7 @@ import { StoreError } from '../../../core/ports/store.ts';
 import { searchInMemory } from '../../../runtime/embedded/store/search-file.ts';
 import { type IndexQuery, OPEN_POSITION, type SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import type { PartitionReader } from '../inspect/source.ts';
-import { type Indexed, parseRow } from './batch.ts';
+import { type IndexedRow, parseRow } from './batch.ts';
 import { hashTerm, TERMS } from './entry.ts';
 import { type MessageFilter, storedForms } from './filter.ts';
 import { catchUp, type IndexProgress } from './indexer.ts';
@@ -58,7 +58,7 @@ export async function* rowsWith(
   { tables, secret }: OpenIndex,
   terms: readonly string[],
   { from, below, limit }: Omit<IndexQuery, 'terms'>,
-): AsyncGenerator<Indexed> {
+): AsyncGenerator<IndexedRow> {
   const hashes = [...new Set(terms.map((term) => hashTerm(secret, term)))];
   for (let end = below; end > from;) {
     const rows = await tables.find({ terms: hashes, from, below: end, limit }); // oxlint-disable-line no-await-in-loop -- page by page

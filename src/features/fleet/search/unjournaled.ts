@@ -5,9 +5,9 @@
  */
 import { decisionsAmong } from '../../../platform/host-decisions.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
-import { FLOW_ROOM, ITEM_TABLE, type ItemRecord } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord } from '../../flow/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
-import { Batch } from './batch.ts';
+import { IndexBatch } from './batch.ts';
 import { itemEntry } from './commits.ts';
 import type { Entry, Secret } from './entry.ts';
 
@@ -16,7 +16,7 @@ const PAGE = 2000;
 /** Fills the empty `tables`, and returns whether there is any message. */
 export async function indexWithoutJournal(partition: PartitionReader, tables: SearchTables, secret: Secret): Promise<boolean> {
   const found: { readonly at: number; readonly id: string; readonly entry: Entry }[] = [];
-  const items = await partition.records({ room: FLOW_ROOM, table: ITEM_TABLE, prefix: '', limit: Number.MAX_SAFE_INTEGER });
+  const items = await partition.records({ room: FLOW_ACTOR, table: ITEM_TABLE, prefix: '', limit: Number.MAX_SAFE_INTEGER });
   for (let from = 0, length = await partition.ledgerLength(); from < length; from += PAGE) {
     const entries = await partition.entries(from, PAGE); // oxlint-disable-line no-await-in-loop -- page by page
     for (const { at, body } of decisionsAmong(entries)) {
@@ -27,7 +27,7 @@ export async function indexWithoutJournal(partition: PartitionReader, tables: Se
   }
   for (const { key, value } of items)
     found.push({ at: (value as unknown as ItemRecord).at, id: key.slice(-32), entry: itemEntry(key, value, new Map()) });
-  const batch = new Batch([], 0);
+  const batch = new IndexBatch([], 0);
   for (const { at, id, entry } of found.toSorted((a, b) => a.at - b.at)) batch.put(at, id, entry);
   await tables.write({ revision: 0, at: 0, state: '', ...batch.changes(secret, 0) });
   return found.length > 0;

@@ -3,15 +3,15 @@
  * decides which shards bid, and ranks them by availability, price, load and scope. A `swat` shard works only on open incidents,
  * and a `replica` is a standby.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { FlagValue } from '../../flow/flag.ts';
-import { type FlowMessage, labelOf } from '../../flow/core/index.ts';
+import { type FlowMessage, readLabel } from '../../flow/core/index.ts';
 import { rankBids } from '../../shards/index.ts';
 import type { Conditions } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
 /** The request that is up for bids. */
-export interface Tender {
+export interface BidRequest {
   readonly message: Pick<FlowMessage, 'id' | 'type' | 'data'>;
   /** The current values of the shards' goals, which are feature flags, by name. */
   readonly goals: ReadonlyMap<string, FlagValue>;
@@ -19,7 +19,7 @@ export interface Tender {
 }
 
 /** The outcome of a round. It is recorded in the ledger, which cannot be erased, so it contains no data of the request. */
-export interface Round {
+export interface BiddingRound {
   /** Best first. */
   readonly bids: readonly { readonly shard: string; readonly usd: number }[];
   /** By shard: why it cannot bid now, but may later. */
@@ -28,18 +28,18 @@ export interface Round {
   readonly declined: Readonly<Record<string, string>>;
 }
 
-export function collectBids(shards: readonly ShardAgent[], tender: Tender, conditions: Conditions): Round {
-  const { id, data } = tender.message;
+export function collectBids(shards: readonly ShardAgent[], request: BidRequest, conditions: Conditions): BiddingRound {
+  const { id, data } = request.message;
   const [paused, declined]: [Record<string, string>, Record<string, string>] = [{}, {}];
   const offers = shards.flatMap((shard) => {
     const [{ name, atOnce }, { kind, scope }] = [shard.plan, shard.terms];
     const { open = 0, failureRate = 0, isBreakerOpen = false, pause = null } = conditions.get(name) ?? {};
-    const usd = priceOf(shard, tender);
+    const usd = evaluateBid(shard, request);
     if (typeof usd === 'string') declined[name] = usd;
     else if (pause !== null) paused[name] = pause;
     else {
       const tier = open >= atOnce || isBreakerOpen ? 2 : Number(kind === 'replica');
-      const labels = kind === 'swat' ? { ...scope, incident: labelOf(data, 'incident')! } : scope;
+      const labels = kind === 'swat' ? { ...scope, incident: readLabel(data, 'incident')! } : scope;
       // Tier 0 is available, 1 is a standby, and 2 is full or failing. Among full shards the price is ignored, so the shortest
       // queue wins.
       return { address: name, scope: labels, usd, tier, price: tier === 2 ? 0 : usd, load: open / atOnce + failureRate };
@@ -51,15 +51,15 @@ export function collectBids(shards: readonly ShardAgent[], tender: Tender, condi
     cost: offers.filter(({ tier, price, load }) => (tier - offer.tier || price - offer.price || load - offer.load) < 0).length,
   }));
   const labels = ['incident', ...shards.flatMap(({ terms }) => Object.keys(terms.scope))];
-  const wanted = labels.flatMap((name) => (labelOf(data, name) === undefined ? [] : [[name, labelOf(data, name)!] as const]));
+  const wanted = labels.flatMap((name) => (readLabel(data, name) === undefined ? [] : [[name, readLabel(data, name)!] as const]));
   const ranked = rankBids(id, bids, Object.fromEntries(wanted));
   return { bids: ranked.map(({ address, usd }) => ({ shard: address, usd })), paused, declined };
 }
 
 /** Returns a shard's bid in US dollars, or a string with the reason why it declines. */
-function priceOf({ plan, terms }: ShardAgent, { message: { type, data }, goals, isIncidentOpen }: Tender): number | string {
+function evaluateBid({ plan, terms }: ShardAgent, { message: { type, data }, goals, isIncidentOpen }: BidRequest): number | string {
   const { name, maxCostUsd = Infinity } = plan;
-  const outside = Object.entries(terms.scope).find(([label, value]) => (labelOf(data, label) ?? value) !== value);
+  const outside = Object.entries(terms.scope).find(([label, value]) => (readLabel(data, label) ?? value) !== value);
   if (outside !== undefined) return `its scope is ${outside.join('=')}`;
   if (terms.kind === 'swat' && !isIncidentOpen) return 'the request names no open incident';
   try {
@@ -71,7 +71,7 @@ function priceOf({ plan, terms }: ShardAgent, { message: { type, data }, goals, 
       return 'its bid must synchronously return null or a number of at least 0';
     return usd > maxCostUsd ? `its bid of $${usd} exceeds its maxCostUsd of $${maxCostUsd}` : usd;
   } catch (error) {
-    process.emitWarning(`the bid of the shard ${name} threw: ${messageOf(error)}`, 'SkeinWarning');
+    process.emitWarning(`the bid of the shard ${name} threw: ${errorMessage(error)}`, 'SkeinWarning');
     return 'its bid threw an error, which is in the log';
   }
 }

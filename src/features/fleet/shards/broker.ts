@@ -3,14 +3,14 @@
  * winner. The award is a durable step and the call is durable too, so a request is with one shard at a time even if a node fails.
  */
 import { backoffMs } from '../../../core/structures/retry.ts';
-import { BROKER_AGENT, labelOf } from '../../flow/core/index.ts';
+import { BROKER_AGENT, readLabel } from '../../flow/core/index.ts';
 import { agent, type Agent, type AgentContext, NonRetryableError } from '../../flow/index.ts';
 import type { AddressedContract } from '../../flow/operations.ts';
-import { keyOf, valueFor } from '../flags/read.ts';
+import { defaultRolloutKey, resolveFlagValue } from '../flags/read.ts';
 import type { FleetServices } from '../types.ts';
-import { collectBids, type Round } from './bids.ts';
+import { collectBids, type BiddingRound } from './bids.ts';
 import { INCIDENT_AGENT } from './incidents.ts';
-import { regionsOf } from './regions.ts';
+import { shardRegions } from './regions.ts';
 import { type RecentAwards, recentAwards, surveyShards, withAwards } from './survey.ts';
 import type { ShardAgent } from './types.ts';
 
@@ -51,7 +51,7 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
       }
     }
   });
-  const regions = Object.fromEntries([...byType].map(([type, shards]) => [type, regionsOf(shards)]));
+  const regions = Object.fromEntries([...byType].map(([type, shards]) => [type, shardRegions(shards)]));
   return { ...broker, plan: { ...broker.plan, regions } };
 }
 
@@ -59,7 +59,7 @@ export function brokerAgent(fleet: string, agents: readonly Agent[], services: F
  * Holds rounds of bidding until one has a winner, waiting while every interested shard is paused. The recorded steps do not
  * depend on which shards exist, so a deployment can change the shards while requests are open.
  */
-async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<Round> {
+async function negotiate(shards: readonly ShardAgent[], market: Market, ctx: BrokerContext): Promise<BiddingRound> {
   for (let rounds = 0; ; rounds += 1) {
     const round = await ctx.step('bids', () => holdRound(shards, market, ctx));
     const [best] = round.bids;
@@ -73,9 +73,9 @@ async function holdRound(
   shards: readonly ShardAgent[],
   { fleet, plans, services, awards }: Market,
   { message, now }: BrokerContext,
-): Promise<Round> {
+): Promise<BiddingRound> {
   const probe = services.shards;
-  const incident = shards.some(({ terms }) => terms.kind === 'swat') ? labelOf(message.data, 'incident') : undefined;
+  const incident = shards.some(({ terms }) => terms.kind === 'swat') ? readLabel(message.data, 'incident') : undefined;
   const flags = shards.flatMap(({ shard }) => shard.goals);
   const [conditions = new Map<string, never>(), isIncidentOpen = false, settings] = await Promise.all([
     probe && surveyShards(fleet, plans, probe),
@@ -87,7 +87,7 @@ async function holdRound(
     flags.length === 0 ? undefined : services.flags?.read(),
   ]);
   const goals = new Map(
-    flags.map((flag) => [flag.name, valueFor(flag, settings?.get(flag.name), keyOf({ message }, shards[0]!.plan))]),
+    flags.map((flag) => [flag.name, resolveFlagValue(flag, settings?.get(flag.name), defaultRolloutKey({ message }, shards[0]!.plan))]),
   );
   const round = collectBids(shards, { message, goals, isIncidentOpen }, withAwards(conditions, awards, now));
   if (round.bids.length > 0) awards.set(message.id, { shard: round.bids[0]!.shard, at: now });

@@ -59,14 +59,14 @@ export function shardFromDefinition(definition: ShardDefinition): Agent {
     const { capability } = served.find(({ contract }) => contract.type === ctx.message.type)!;
     try {
       // `busy` keeps the handler from being suspended. It has no durable steps, so resuming it would repeat its effects.
-      return await ctx.busy(Promise.resolve(handlers.get(capability)!(workOf(capability, input, ctx))));
+      return await ctx.busy(Promise.resolve(handlers.get(capability)!(toShardWork(capability, input, ctx))));
     } catch (cause) {
       throw cause instanceof MessageFailedError ? new NonRetryableError(cause.message, { cause }) : cause;
     }
   });
 }
 
-function workOf(
+function toShardWork(
   capability: string,
   input: unknown,
   ctx: Pick<AgentContext, 'runtime' | 'message' | 'signal' | 'idempotencyKey' | 'call'>,

@@ -1,7 +1,7 @@
 /** Implements `shard()`, which defines an agent of a fleet that competes with other shards for requests by bidding. */
 import { fleet } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
-import { aContract, fieldsOf } from '../../../core/protocol/index.ts';
+import { aContract, schemaFieldNames } from '../../../core/protocol/index.ts';
 import { aFlag } from '../../flow/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
@@ -80,7 +80,7 @@ function findProblem({ kind, scope = {}, placement, offers }: FleetShardOptions)
     return '"placement" and "scope" name different regions';
   for (const { type, risk, schema } of offers) {
     if (risk === 'gated') return `${type} is gated, so it cannot be called: use a policy with @approval instead`;
-    const fields = fieldsOf(schema);
+    const fields = schemaFieldNames(schema);
     if (kind === 'swat' && fields.length > 0 && !fields.includes('incident'))
       return `a SWAT shard takes only requests that name an incident: give ${type} the field "incident"`;
   }

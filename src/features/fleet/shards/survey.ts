@@ -68,7 +68,7 @@ async function readConditions(fleet: string, shards: readonly FlowAgent[], probe
   const register = probe.home === undefined ? undefined : new HaltRegister({ path: join(probe.home, 'halt.db') });
   try {
     const halts = register?.read();
-    const conditionOf = ({ name, scopes }: FlowAgent): Condition => {
+    const shardCondition = ({ name, scopes }: FlowAgent): Condition => {
       const {
         waiting = 0,
         running: busy = 0,
@@ -83,7 +83,7 @@ async function readConditions(fleet: string, shards: readonly FlowAgent[], probe
       if (probe.layout?.placed.get(name)?.some((number) => parts[number] === null) === true) pause ??= 'its node does not answer';
       return { open: waiting + busy, failureRate: dead / (done + dead + 2), isBreakerOpen: breaker !== undefined, pause };
     };
-    return new Map(shards.map((plan) => [plan.name, conditionOf(plan)]));
+    return new Map(shards.map((plan) => [plan.name, shardCondition(plan)]));
   } finally {
     register?.close();
   }

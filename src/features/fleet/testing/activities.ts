@@ -4,7 +4,7 @@
  */
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../../core/ports/index.ts';
-import { failureOf } from '../../../runtime/embedded/activities.ts';
+import { errorToOutcome } from '../../../runtime/embedded/activities.ts';
 import type { FlowEngine } from '../../flow/describe.ts';
 import type { Scheduler } from './scheduler.ts';
 
@@ -50,12 +50,12 @@ export class HandlerActivities implements Activities {
       )
       .then(
         (value) => end({ status: 'done', value: JSON.parse(JSON.stringify(value)) }),
-        (error: unknown) => end(failureOf(error)),
+        (error: unknown) => end(errorToOutcome(error)),
       );
   }
 
-  cancel(room: string, key: string, fence: number): void {
-    this.#running.get(`${room}/${key}/${fence}`)?.({ status: 'cancelled', detail: 'stopped before it finished' });
+  cancel(actor: string, key: string, fence: number): void {
+    this.#running.get(`${actor}/${key}/${fence}`)?.({ status: 'cancelled', detail: 'stopped before it finished' });
   }
 
   /**

@@ -4,7 +4,7 @@
  */
 import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { type Contract, sampleDocuments } from '../../../core/protocol/index.ts';
-import { findAmbiguity, offerersOf } from '../../flow/core/plan.ts';
+import { findAmbiguity, offerersByType } from '../../flow/core/plan.ts';
 import type { FleetDefinition } from '../types.ts';
 import { simulateFleet } from './simulate-fleet.ts';
 import type { SimulatedFleet } from './types.ts';
@@ -15,7 +15,7 @@ export interface SimulatedInput {
 }
 
 /** How a run ended. The lists are sorted, because concurrent work may finish in any order. */
-export interface Ending {
+export interface RunSummary {
   readonly outputs: readonly string[];
   /** What the agents that offer a contract answered to the inputs. */
   readonly results: readonly string[];
@@ -27,7 +27,7 @@ export interface Ending {
 
 export interface Comparison {
   readonly inputs: number;
-  readonly expected: Ending;
+  readonly expected: RunSummary;
   readonly seeds: number;
   readonly crashes: number;
   readonly duplicates: number;
@@ -43,7 +43,7 @@ const HORIZON_MS = 31 * 86_400_000;
 /** Generates valid inputs from the schemas of the fleet's inputs and offers. Empty if none can be generated. */
 export function generateInputs({ agents, inputs, offers }: FleetDefinition, count: number): readonly SimulatedInput[] {
   const random = seededRandom('fleet inputs');
-  const offerers = offerersOf(agents.map(({ plan }) => plan));
+  const offerers = offerersByType(agents.map(({ plan }) => plan));
   const pools = [...new Set([...inputs, ...offers])]
     .filter(({ type }) => findAmbiguity(type, offerers.get(type)) === null)
     .map((contract) => ({ contract, documents: sampleDocuments(contract.schema, SAMPLES).filter(contract.check) }))
@@ -61,7 +61,7 @@ export async function compareUnderFaults(
 ): Promise<Comparison> {
   // Schedules are removed, because their number of ticks depends on how long a run takes, which faults change.
   const unscheduled: FleetDefinition = { ...definition, timetables: [] };
-  const scenario = (app: SimulatedFleet): Promise<Ending> => play(app, inputs, definition.offers);
+  const scenario = (app: SimulatedFleet): Promise<RunSummary> => runScenario(app, inputs, definition.offers);
   const expected = (await simulateFleet(unscheduled, { seed, faults: false }, scenario))[0]!.value;
   const runs = await simulateFleet(unscheduled, { seed, seeds }, scenario);
   return {
@@ -71,13 +71,13 @@ export async function compareUnderFaults(
     crashes: runs.reduce((sum, run) => sum + run.crashes, 0),
     duplicates: runs.reduce((sum, run) => sum + run.duplicates, 0),
     failures: runs
-      .map((run) => ({ seed: run.seed, differences: differencesOf(expected, run.value) }))
+      .map((run) => ({ seed: run.seed, differences: describeDifferences(expected, run.value) }))
       .filter(({ differences }) => differences.length > 0),
   };
 }
 
 /** Sends one input at a time, so that a correct fleet ends in the same state under any timing. Every approval is granted. */
-async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[], offers: readonly Contract[]): Promise<Ending> {
+async function runScenario(app: SimulatedFleet, inputs: readonly SimulatedInput[], offers: readonly Contract[]): Promise<RunSummary> {
   let approvals = 0;
   const results: string[] = [];
   const unanswered = new Map<string, string>();
@@ -118,7 +118,7 @@ async function play(app: SimulatedFleet, inputs: readonly SimulatedInput[], offe
   };
 }
 
-function differencesOf(expected: Ending, actual: Ending): string[] {
+function describeDifferences(expected: RunSummary, actual: RunSummary): string[] {
   const lists = (what: string, a: readonly string[], b: readonly string[]): string[] => [
     ...without(a, b).map((one) => `missing ${what}: ${one}`),
     ...without(b, a).map((one) => `unexpected ${what}: ${one}`),

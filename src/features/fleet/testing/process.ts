@@ -4,7 +4,7 @@ import { type Id, type Json, type Random, SkeinError } from '../../../core/kerne
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { HostRule } from '../../../platform/open-host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
-import { type Contract, makeEnvelope, type Refusal, type Spoken } from '../../../core/protocol/index.ts';
+import { type Contract, makeEnvelope, type Refusal, type EnvelopeFields } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
 import type { ApprovalSetup } from '../../flow/approval-setup.ts';
@@ -41,8 +41,8 @@ export class SimulatedProcess {
   readonly engine: FlowEngine;
   readonly commands: HostCommands;
   readonly queries: Pick<FlowPort, 'ask' | 'read'> = {
-    ask: (room, question) => this.#request((resolve, reject) => this.#host.query(room, question, resolve, reject)),
-    read: (room, query) => this.#request((resolve, reject) => this.#host.read(room, query, resolve, reject)),
+    ask: (actor, question) => this.#request((resolve, reject) => this.#host.query(actor, question, resolve, reject)),
+    read: (actor, query) => this.#request((resolve, reject) => this.#host.read(actor, query, resolve, reject)),
   };
   readonly #machine: Machine;
   readonly #host: Host;
@@ -59,7 +59,7 @@ export class SimulatedProcess {
     this.#machine = machine;
     this.engine = machine.description.connect(
       {
-        say: (contract, data, spoken) => this.#say(contract, data, spoken),
+        say: (contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields),
         report: (requests) => {
           const submission = { number: (this.#submissions += 1), room: 'flow', requests };
           return this.#offer('a request of a handler', (acknowledge) => this.#host.submit(submission, acknowledge));
@@ -76,7 +76,7 @@ export class SimulatedProcess {
       },
       approvals.holds,
     );
-    this.commands = approvals.commands((contract, data, spoken) => this.#say(contract, data, spoken));
+    this.commands = approvals.commands((contract, data, envelopeFields) => this.#sendMessage(contract, data, envelopeFields));
     const clock = new SimClock({ timeline, random, oscillator, wakeDelayMax: () => delayMsMax });
     const activities = new HandlerActivities(scheduler, this.engine.activities, () => clock.now());
     const granted: readonly HostRule[] = [{ kind: 'effect', name: 'flow.*' }, ...machine.rules];
@@ -102,7 +102,7 @@ export class SimulatedProcess {
       bus: new SimBus({ timeline, random }),
       activities: {
         start: (request, done) => activities.start(request, alive(done)),
-        cancel: (room, key, fence) => activities.cancel(room, key, fence),
+        cancel: (actor, key, fence) => activities.cancel(actor, key, fence),
       },
       telemetry: { measure: () => {} },
       gate: approvals.wrapGate(gate, machine.home),
@@ -132,10 +132,10 @@ export class SimulatedProcess {
     this.engine.end(CRASHED);
   }
 
-  #say<T>(contract: Contract<T>, data: T, spoken: Partial<Spoken<T>> = {}): Promise<Json> {
+  #sendMessage<T>(contract: Contract<T>, data: T, envelopeFields: Partial<EnvelopeFields<T>> = {}): Promise<Json> {
     const { address, oscillator } = this.#machine;
     const about = { id: this.#newId(), source: address, time: oscillator.now(), subject: '', audience: address };
-    const envelope = makeEnvelope(contract, data, { ...about, ...spoken });
+    const envelope = makeEnvelope(contract, data, { ...about, ...envelopeFields });
     return this.#offer(contract.type, (acknowledge) => this.#host.deliver(envelope, acknowledge));
   }
 

@@ -1,7 +1,7 @@
 /** Runs a user's scenario against their own fleet, in virtual time and under seeded faults. */
-import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { aValueOf } from '../../flow/flag.ts';
+import { flagValueRule } from '../../flow/flag.ts';
 import { acceptSendOptions, toSendOptions } from '../../flow/send-options.ts';
 import { messageMethods } from '../../flow/message-methods.ts';
 import type { MessageAccess, RetryOptions, SendOptions } from '../../flow/index.ts';
@@ -39,7 +39,7 @@ export async function simulateFleet<T>(
     seeds: is.integer(1, 1_000_000),
     faults: options?.faults === false ? is.anything : someFaults,
     startAt: is.rule('a valid Date after 1970', (value) => value instanceof Date && value.getTime() >= 0),
-    flags: is.shape(Object.fromEntries(definition.flags.map((flag) => [flag.name, aValueOf(flag)]))),
+    flags: is.shape(Object.fromEntries(definition.flags.map((flag) => [flag.name, flagValueRule(flag)]))),
     onCall: is.function,
     onMesh: is.function,
   });
@@ -50,12 +50,12 @@ export async function simulateFleet<T>(
   for (let seed = first; seed < first + seeds; seed++) {
     const world = new simulator.World(definition, seed, options);
     try {
-      const played = Promise.resolve(handleOf(world)).then(scenario);
+      const played = Promise.resolve(createSimulatedFleet(world)).then(scenario);
       const value = await world.scheduler.run(Promise.race([played, world.failure]));
       runs.push({ seed, value, crashes: world.crashes, duplicates: world.duplicates, elapsedMs: world.scheduler.timeline.now });
     } catch (cause) {
       const faults = `crashes: ${world.crashes}, duplicates: ${world.duplicates}`;
-      throw new SkeinError('scenario-failed', `seed ${seed} failed (${faults}): ${messageOf(cause)}`, { cause });
+      throw new SkeinError('scenario-failed', `seed ${seed} failed (${faults}): ${errorMessage(cause)}`, { cause });
     } finally {
       await world.close();
     }
@@ -63,7 +63,7 @@ export async function simulateFleet<T>(
   return runs;
 }
 
-function handleOf(world: World): SimulatedFleet {
+function createSimulatedFleet(world: World): SimulatedFleet {
   const { scheduler } = world;
   type Client = SimulatedProcess['engine']['client'];
   const ask = <T>(what: string, call: (client: Client) => Promise<T>): Promise<T> =>

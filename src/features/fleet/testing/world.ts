@@ -13,7 +13,7 @@ import { blobPath, type Blobs, openOperator } from '../../../runtime/embedded/in
 import { EPOCH, Oscillator, SimStore } from '../../../runtime/simulation/index.ts';
 import { setUpApprovals } from '../../flow/approval-setup.ts';
 import { readApprovers, signDecision } from '../../flow/approval-signature.ts';
-import { type ApprovalRequest, waitingIn } from '../../flow/approval-store.ts';
+import { type ApprovalRequest, pendingApprovals } from '../../flow/approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from '../../flow/core/approvals.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { FLOW_REALM } from '../../flow/inspect.ts';
@@ -159,7 +159,7 @@ export class World {
   approvals(): readonly ApprovalRequest[] {
     const { address, home } = this.#machine;
     const store = join(home, 'hosts', basename(address), 'store.db');
-    return waitingIn([{ name: this.#definition.name, address, store, records: [...this.#approvals.values()] }]);
+    return pendingApprovals([{ name: this.#definition.name, address, store, records: [...this.#approvals.values()] }]);
   }
 
   async decide(id: string, decision: ApprovalDecision['decision'], comment: string): Promise<void> {

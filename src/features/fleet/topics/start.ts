@@ -3,11 +3,11 @@
  * their outages. In a cluster, only the node that owns the first partition runs them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { NatsClient } from '../../../runtime/nats/index.ts';
 import { unlessAborted } from '../abort.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
-import { haltsOf } from '../monitoring.ts';
+import { describeActiveHalts } from '../monitoring.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { RunningFleet } from '../types.ts';
 import { loadKafka } from './kafka.ts';
@@ -83,9 +83,9 @@ async function runSession(
   const signal = AbortSignal.any([stopping.signal, ended.signal]);
   const watch = setInterval(() => fleet.isLeader?.() === false && ended.abort(), POLL_MS);
   const scopes = fleetHaltScopes(definition.name);
-  const unhalted = async (): Promise<void> => {
+  const waitWhileHalted = async (): Promise<void> => {
     signal.throwIfAborted();
-    while (haltsOf(how.home, scopes).length > 0) await sleep(POLL_MS, undefined, { signal });
+    while (describeActiveHalts(how.home, scopes).length > 0) await sleep(POLL_MS, undefined, { signal });
   };
   const defer: Transfer['defer'] = (close) => {
     const quietly = (): void => void close().catch(() => {}); // the connection may be broken already
@@ -96,7 +96,7 @@ async function runSession(
   try {
     const { promise: failed, reject: fail } = Promise.withResolvers<never>();
     const warn = (detail: string): void => report(context, 'warn', detail);
-    const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted, defer, warn };
+    const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted: waitWhileHalted, defer, warn };
     await unlessAborted(Promise.race([run(transfer), failed]), signal);
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -118,7 +118,7 @@ function report(context: BackendContext, level: 'info' | 'warn', detail: string)
 function describeError(error: unknown): string {
   if (error instanceof AggregateError && error.errors.length > 0) return describeError(error.errors.at(-1));
   const [message, cause] = [
-    messageOf(error),
+    errorMessage(error),
     error instanceof Error && error.cause instanceof Error ? describeError(error.cause) : '',
   ];
   return message.includes(cause) ? message : `${message} (${cause})`;

@@ -3,14 +3,14 @@
  * receiving side has made the records durable, so delivery is at least once.
  */
 import { isUtf8 } from 'node:buffer';
-import { InvalidDataError, messageOf, sha256Hex } from '../../../core/kernel/index.ts';
+import { InvalidDataError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import type { FlowOutput } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
 import { InvalidRecord } from '../compose.ts';
 import { connectInHome } from '../connection.ts';
-import { CURSOR_ROOM } from '../core/index.ts';
+import { CURSOR_ACTOR } from '../core/index.ts';
 import { consume, type OutputLog } from '../subscriptions.ts';
 import { userFields } from '../users/methods.ts';
 import { jetStreamPublisher, readJetStream } from './jetstream.ts';
@@ -29,9 +29,9 @@ export interface Transfer extends Session, Pick<BackendContext, 'definition' | '
 }
 
 export async function runSource(source: Source, transfer: Transfer): Promise<void> {
-  const [deliver, reportGap] = [deliverer(source, transfer), gapReporter(source, transfer)];
+  const [deliver, reportGap] = [createDeliverer(source, transfer), gapReporter(source, transfer)];
   if ('kafka' in source) return readKafka(source, transfer, deliver, reportGap);
-  if ('nats' in source) return readJetStream(source, transfer, deliver, reportGap, positionsOf(transfer));
+  if ('nats' in source) return readJetStream(source, transfer, deliver, reportGap, storedPositions(transfer));
   const [{ home, store, nats, security }, { fleet }] = [transfer.how, source];
   const { connection } =
     store === undefined
@@ -65,14 +65,14 @@ export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
   });
 }
 
-function deliverer({ contract }: Source, { name, label, definition, fleet, unhalted }: Transfer): Deliver {
+function createDeliverer({ contract }: Source, { name, label, definition, fleet, unhalted }: Transfer): Deliver {
   // An invalid record's text is kept only if the fleet has no user or encrypted fields. Neither erasure nor field encryption can
   // find a field in a record that does not match its contract.
   const mayKeep = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
   const send = async ({ id, position, value, traceparent = '' }: TopicRecord): Promise<unknown> => {
     const [key, text] = [`${name}/${id}`, isUtf8(value) ? new TextDecoder().decode(value) : ''];
     const reject = (error: unknown): Promise<unknown> => {
-      const why = mayKeep ? messageOf(error).toWellFormed() : `expected JSON that matches ${contract.type}`;
+      const why = mayKeep ? errorMessage(error).toWellFormed() : `expected JSON that matches ${contract.type}`;
       const kept = mayKeep && value.length <= KEPT_BYTES_MAX ? text : '';
       const problem = `${label}, ${position} is invalid: ${text === '' ? 'it is empty or not UTF-8' : why}`;
       return fleet.methods.send(
@@ -112,10 +112,10 @@ function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn 
   };
 }
 
-function positionsOf({ name, fleet }: Transfer): Positions {
+function storedPositions({ name, fleet }: Transfer): Positions {
   const cursor = (key: string): string => `skein-source-${sha256Hex(`${name} ${key}`).slice(0, 24)}`;
   return {
-    get: (key) => fleet.methods.host.ask(CURSOR_ROOM, cursor(key)) as Promise<number | null>,
+    get: (key) => fleet.methods.host.ask(CURSOR_ACTOR, cursor(key)) as Promise<number | null>,
     advance: (key, position) => fleet.log.acknowledge(cursor(key), position),
   };
 }

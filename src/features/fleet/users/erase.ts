@@ -6,7 +6,7 @@
 /* oxlint-disable no-await-in-loop -- each round depends on the one before */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { memory } from '../../../core/contracts/index.ts';
-import { type Id, type Json, messageOf } from '../../../core/kernel/index.ts';
+import { type Id, type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
@@ -32,7 +32,7 @@ const OUT_OF_REACH = [
   'backups, exports and proofs that were made earlier, and state directories that a restore has set aside',
   'logs, traces, and whatever subscribers, tools and model providers were sent',
 ];
-const OF_DATABASE =
+const DATABASE_OUT_OF_REACH =
   "PostgreSQL's write-ahead log and dead rows, until it recycles and vacuums them, and the directories of former nodes and of a migrated fleet";
 
 export interface EraseOptions {
@@ -43,22 +43,22 @@ export interface EraseOptions {
 }
 
 export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, isRunning }: EraseOptions): Promise<UserErasure> {
-  const asking = new Asking();
+  const requests = new HolderRequests();
   const { partitions, nodes } = holders;
-  await asking.all(nodes, { do: 'note', erasure });
-  const queued = await queuedOf(holders, erasure.user);
+  await requests.all(nodes, { do: 'note', erasure });
+  const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
-  const { subject, open } = await stopWork(asking, partitions, erasure, isRunning ? STOP_MS : 0);
+  const { subject, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
   const [erased, inNodes] = await Promise.all([
-    asking.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
-    asking.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject }),
+    requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
+    requests.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject }),
   ]);
   const left = [...new Set([...erased, ...inNodes].flatMap(({ unreached }) => unreached))];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set(erased.flatMap((one) => one.blobs))];
   const outcome =
-    open.length > 0 || asking.hasFailed(partitions) ? 'open' : left.length + asking.problems.length > 0 ? 'left' : 'erased';
-  await asking.all(partitions, { do: 'finish', subject, blobs, outcome, by });
+    open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
+  await requests.all(partitions, { do: 'finish', subject, blobs, outcome, by });
   const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
   return {
     messages: subject.message.length + [...queued.values()].flat().length,
@@ -66,17 +66,17 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(inNodes.flatMap(({ memories }) => memories)).size,
-    unreached: [...waiting, ...asking.problems, ...left, ...gapsOf(holders, subject)],
-    outOfReach: holders.isCluster ? [...OUT_OF_REACH, OF_DATABASE] : OUT_OF_REACH,
+    unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject)],
+    outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
   };
 }
 
 export async function exportUser(holders: Holders, id: string): Promise<UserExport> {
-  const [asking, user] = [new Asking(), userHash(userKey(id))];
-  const subject = await subjectOf(asking, holders.partitions, { user, at: Date.now() }, []);
-  const parts = await asking.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
-  const memories = await asking.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
-  const queued = [...(await queuedOf(holders, user)).values()].flat();
+  const [requests, user] = [new HolderRequests(), userHash(userKey(id))];
+  const subject = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
+  const parts = await requests.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
+  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
+  const queued = [...(await findBackloggedMessages(holders, user)).values()].flat();
   const records: Record<string, ExportedRecord[]> = {};
   for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))
     records[table] = [...(records[table] ?? []), ...found];
@@ -89,7 +89,7 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
     entries: parts.flatMap(({ entries }) => entries),
     memories: distinct(memories.flat()),
     queued: (await Promise.all(queued.map((row) => row.message()))) as unknown as Json[],
-    unreached: [...asking.problems, ...parts.flatMap(({ unreached }) => unreached), ...gapsOf(holders, subject)],
+    unreached: [...requests.problems, ...parts.flatMap(({ unreached }) => unreached), ...describeErasureGaps(holders, subject)],
   };
 }
 
@@ -122,7 +122,7 @@ export async function completeErasures(partitions: Holders['partitions']): Promi
  * during one round, so two consecutive rounds must find nothing.
  */
 async function stopWork(
-  asking: Asking,
+  requests: HolderRequests,
   partitions: Holders['partitions'],
   erasure: ErasureNote,
   waitMs: number,
@@ -130,8 +130,8 @@ async function stopWork(
   const letters = new Set<string>();
   const until = performance.now() + waitMs;
   for (let quiet = -1; ;) {
-    const subject = await subjectOf(asking, partitions, erasure, letters);
-    const stopped = await asking.all<Stopped, PartitionTask>(partitions, { do: 'stop', subject });
+    const subject = await collectSubject(requests, partitions, erasure, letters);
+    const stopped = await requests.all<Stopped, PartitionTask>(partitions, { do: 'stop', subject });
     const open = new Set(stopped.flatMap((one) => one.open));
     const dropped = stopped.flatMap((one) => one.letters);
     for (const id of dropped) letters.add(id);
@@ -148,13 +148,13 @@ async function stopWork(
   }
 }
 
-async function subjectOf(
-  asking: Asking,
+async function collectSubject(
+  requests: HolderRequests,
   partitions: Holders['partitions'],
   erasure: ErasureNote,
   more: Iterable<string>,
 ): Promise<Subject> {
-  const links = await asking.all<Links, PartitionTask>(partitions, { do: 'links', user: erasure.user });
+  const links = await requests.all<Links, PartitionTask>(partitions, { do: 'links', user: erasure.user });
   const all = (kind: keyof Links): string[] => [...new Set(links.flatMap((one) => one[kind]))];
   const own = new Set([...all('message'), ...more]);
   return {
@@ -166,7 +166,7 @@ async function subjectOf(
   };
 }
 
-async function queuedOf({ backlogs, fields }: Holders, user: string): Promise<Map<Backlog, BacklogRow[]>> {
+async function findBackloggedMessages({ backlogs, fields }: Holders, user: string): Promise<Map<Backlog, BacklogRow[]>> {
   const isOwn = ({ id, type, data }: QueuedMessage): boolean =>
     Object.entries(fields).some(([known, field]) => {
       const named =
@@ -185,7 +185,7 @@ function openNote(open: readonly string[], isRunning: boolean): string {
     : `${what} cannot be cancelled while the fleet is down: its next start finishes the erasure`;
 }
 
-function gapsOf({ fields }: Holders, { agent, message }: Subject): string[] {
+function describeErasureGaps({ fields }: Holders, { agent, message }: Subject): string[] {
   if (Object.keys(fields).length + message.length > 0) return agent.map(agentNote);
   return ['no contract of this fleet has the option "user", so it cannot tell which messages are theirs'];
 }
@@ -201,7 +201,7 @@ function distinct<T extends { readonly id: string }>(all: readonly T[]): T[] {
 }
 
 /** Sends a task to several holders and records their failures. A holder that has failed once is skipped afterwards. */
-class Asking {
+class HolderRequests {
   readonly #failures = new Map<object, string>();
 
   get problems(): string[] {
@@ -217,7 +217,7 @@ class Asking {
       try {
         return this.#failures.has(holder) ? [] : [(await holder.ask(task)) as T];
       } catch (error) {
-        this.#failures.set(holder, `${holder.name} was not reached: ${messageOf(error)}`);
+        this.#failures.set(holder, `${holder.name} was not reached: ${errorMessage(error)}`);
         return [];
       }
     });

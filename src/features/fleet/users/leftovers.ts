@@ -6,7 +6,7 @@ import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { lockFile } from '../../../runtime/embedded/file-lock.ts';
-import { identityOf } from '../../../runtime/embedded/process-identity.ts';
+import { readProcessIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { removeAbandonedFiles } from '../../../runtime/embedded/temporary-files.ts';
 import { REQUEST_FOLDER } from '../names.ts';
 
@@ -31,7 +31,7 @@ function removeBackups(home: string): string[] {
   return namesIn(home).flatMap((name) => {
     const [pid, path] = [/^backup-(\d+)$/.exec(name)?.[1], join(home, name)];
     if (pid === undefined) return [];
-    if (identityOf(Number(pid)) !== null)
+    if (readProcessIdentity(Number(pid)) !== null)
       return [`a backup has a copy in ${path}: wait for process ${pid}, or delete the copy if that is not skein backup`];
     rmSync(path, { recursive: true, force: true });
     return [];

@@ -1,10 +1,10 @@
 /** `forgetUser` and `exportUser`, in the fleet's process or in another. The code that does the work is loaded on first use. */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, is, messageOf } from '../../../core/kernel/index.ts';
+import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
-import { FLOW_ROOM } from '../../flow/core/index.ts';
+import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { JobRequest } from './jobs.ts';
@@ -57,7 +57,7 @@ export async function askOpenPartition(host: OpenHost, task: PartitionTask): Pro
       const { reason, code } = error as { readonly reason?: string; readonly code?: string };
       if ((reason ?? code) !== 'not-found') throw error;
     });
-  const apply = (request: object): Promise<unknown> => host.submit!(FLOW_ROOM, [{ ...request, key: '', run: 0 } as LocalRequest]);
+  const apply = (request: object): Promise<unknown> => host.submit!(FLOW_ACTOR, [{ ...request, key: '', run: 0 } as LocalRequest]);
   return performTask(await host.erasable!(), { stops: ['item', 'retained', 'signal', 'breaker'], apply, dropLetter }, task);
 }
 
@@ -89,6 +89,6 @@ export async function finishErasures(
       erasures.length === 0 ? [] : await (await import('./erase.ts')).repeatErasures(await holders(), erasures, true);
     for (const detail of unreached) warn(`an erasure is incomplete: ${detail}`);
   } catch (error) {
-    warn(`the erasures in ${directory} could not be checked: ${messageOf(error)}`);
+    warn(`the erasures in ${directory} could not be checked: ${errorMessage(error)}`);
   }
 }

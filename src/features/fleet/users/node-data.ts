@@ -19,7 +19,7 @@ import { removeLeftovers } from './leftovers.ts';
  * data.
  */
 export const ERASURES_FILE = 'erasures.jsonl';
-const ANSWERS_MAX = 256; // a small cache, because each key is a substring that keeps its whole line in memory
+const CACHE_MAX = 256; // a small cache, because each key is a substring that keeps its whole line in memory
 
 /** A fleet's memory, or that of a region. */
 export interface UserMemory {
@@ -57,9 +57,9 @@ export function readErasures(directory: string): ErasureNote[] {
 }
 
 export function noteErasures(directory: string, erasures: readonly ErasureNote[]): void {
-  const lineOf = ({ user, at }: ErasureNote): string => `\n${JSON.stringify({ user, at })}`;
-  const known = new Set(readErasures(directory).map(lineOf));
-  const added = erasures.map(lineOf).filter((line) => !known.has(line));
+  const formatNote = ({ user, at }: ErasureNote): string => `\n${JSON.stringify({ user, at })}`;
+  const known = new Set(readErasures(directory).map(formatNote));
+  const added = erasures.map(formatNote).filter((line) => !known.has(line));
   if (added.length === 0) return;
   appendFileSync(join(directory, ERASURES_FILE), added.join(''), { mode: 0o600, flush: true });
   syncPathSync(directory);
@@ -68,7 +68,7 @@ export function noteErasures(directory: string, erasures: readonly ErasureNote[]
 async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   const { home, memories } = node;
   new PolicyFiles(home).removeDecisions(decisionTest(subject));
-  const { shardCopies } = await import('./shard-copies.ts');
+  const { findShardCopies } = await import('./shard-copies.ts');
   const erasures = await Promise.all(
     memories.map(async (one) => {
       await one.discardPending(subject.user);
@@ -87,7 +87,7 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])
-      .concat(removeLeftovers(home), await shardCopies(node, subject.user)),
+      .concat(removeLeftovers(home), await findShardCopies(node, subject.user)),
   };
 }
 
@@ -100,7 +100,7 @@ function decisionTest({ user, message, cause }: Subject): (line: string) => bool
   const answers = new Map<string, boolean>();
   const isUser = (literal: string): boolean => {
     if (!answers.has(literal)) {
-      if (answers.size === ANSWERS_MAX) answers.clear();
+      if (answers.size === CACHE_MAX) answers.clear();
       const id = literal.startsWith('"') ? (JSON.parse(literal) as string) : literal;
       answers.set(literal, userHash(userKey(id)) === user);
     }

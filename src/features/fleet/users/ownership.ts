@@ -3,12 +3,12 @@
  * user's data. It reads only the fields that Skein writes, so an id that is quoted in a payload never assigns that payload to
  * another user. A message id is 32 hexadecimal digits.
  */
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, TableName } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
-import type { Content } from '../../../runtime/embedded/store/journal-parts.ts';
-import { ChargeIntent, FLOW_ROOM, messageFrom } from '../../flow/core/index.ts';
+import type { JournalPartContent } from '../../../runtime/embedded/store/journal-parts.ts';
+import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */
 export const FEW_IDS = 16;
@@ -17,29 +17,29 @@ const RESULT_AGE_DIGITS = 15;
 
 /** The tables of unfinished work, which are small. */
 export const OPEN_TABLES: readonly TableName[] = [
-  ...['item', 'retained', 'signal', 'wait', 'approval', 'breaker', 'outbound'].map((table) => [FLOW_ROOM, table] as const),
-  ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ROOM, table] as const),
+  ...['item', 'retained', 'signal', 'wait', 'approval', 'breaker', 'outbound'].map((table) => [FLOW_ACTOR, table] as const),
+  ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ACTOR, table] as const),
 ];
 /** The tables that outlive a message. They stay on disk, and the actor does not load them. */
 export const FINISHED_TABLES: readonly string[] = ['result', 'result-age', 'view', 'chunk', 'attribute', 'output', 'event'];
 /** All tables that can contain payloads, except agent state, which belongs to an ordering key and not to a message. */
 export const MESSAGE_TABLES: readonly TableName[] = [
   ...OPEN_TABLES,
-  ...['payload', 'step', ...FINISHED_TABLES].map((table) => [FLOW_ROOM, table] as const),
+  ...['payload', 'step', ...FINISHED_TABLES].map((table) => [FLOW_ACTOR, table] as const),
 ];
 const TABLE_NAMES: ReadonlySet<string> = new Set(MESSAGE_TABLES.map((name) => name.join('/')));
 
 type Fields = Readonly<Record<string, unknown>>;
 
 /** The ids of the messages that a part of a journaled commit is about. */
-export function idsOfContent(content: Content): string[] {
+export function idsOfContent(content: JournalPartContent): string[] {
   if ('write' in content) return idsOfRecord(content.write);
   if ('element' in content) {
     const { element } = content;
     if ('is' in element) return idsOfTransfer(element);
     if (!('table' in element)) return idsIn(String(element['key']));
     const [table, key] = [String(element['table']), String(element['key'])];
-    return idsOfRecord({ room: FLOW_ROOM, table, key, value: JSON.stringify(element['value']) });
+    return idsOfRecord({ room: FLOW_ACTOR, table, key, value: JSON.stringify(element['value']) });
   }
   const { input } = content.input;
   if (content.hasList) return [];
@@ -54,29 +54,29 @@ export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'vers
       return [(JSON.parse(value) as { message: { id: string } }).message.id];
     case 'event':
     case 'breaker':
-      return textsIn(JSON.parse(value) as Fields, 'id', 'message');
+      return stringFields(JSON.parse(value) as Fields, 'id', 'message');
     case 'outbound':
       return idsOfTransfer(JSON.parse(value) as Fields);
     case 'outbox':
       return idsOfEnvelope(JSON.parse(value) as Envelope);
     case DEAD_TABLE:
-      return [...idsIn(key), ...textsIn((JSON.parse(value) as DeadLetter).resume ?? {}, 'message')];
+      return [...idsIn(key), ...stringFields((JSON.parse(value) as DeadLetter).resume ?? {}, 'message')];
     default:
       return idsIn(table === 'result-age' ? key.slice(RESULT_AGE_DIGITS) : key);
   }
 }
 
 export function idsOfEntry(body: Fields): string[] {
-  return textsIn(body, 'message', 'key', 'letter', 'action').flatMap(idsIn);
+  return stringFields(body, 'message', 'key', 'letter', 'action').flatMap(idsIn);
 }
 
 /**
  * The envelope in a record or a journaled input, if it has one: a message in the host's outbox, a dead letter, or an input as it
  * arrived.
  */
-export function envelopeOf(content: Content): Envelope | null {
+export function findEnvelope(content: JournalPartContent): Envelope | null {
   if ('input' in content) return content.input.input.kind === 'message' ? content.input.input.envelope : null;
-  if (!('write' in content) || content.write.room !== HOST_ROOM || content.write.value === null) return null;
+  if (!('write' in content) || content.write.room !== HOST_ACTOR || content.write.value === null) return null;
   const { table, value } = content.write;
   const text = table === 'outbox' ? value : table === DEAD_TABLE ? (JSON.parse(value) as DeadLetter).bytes : null;
   return text === null ? null : (JSON.parse(text) as Envelope);
@@ -94,19 +94,19 @@ export function mentionTest(ids: ReadonlySet<string>, texts: readonly string[] =
 }
 
 function idsOfEnvelope({ id, type, data }: Envelope): string[] {
-  if (type === ChargeIntent.type) return [id, ...textsIn((data as { entry: Fields }).entry, 'caller')];
-  return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type) ? [id, ...textsIn(data as Fields, 'id', 'message')] : [id];
+  if (type === ChargeIntent.type) return [id, ...stringFields((data as { entry: Fields }).entry, 'caller')];
+  return /^flow\.intent\.(?:signal|cancel|approve)\./.test(type) ? [id, ...stringFields(data as Fields, 'id', 'message')] : [id];
 }
 
 function idsOfTransfer(transfer: Fields): string[] {
-  if ('message' in transfer) return [messageFrom(transfer['message'] as Json).id];
-  return textsIn(transfer, 'key', 'id').flatMap(idsIn);
+  if ('message' in transfer) return [decodeMessageRecord(transfer['message'] as Json).id];
+  return stringFields(transfer, 'key', 'id').flatMap(idsIn);
 }
 
 function idsIn(key: string): string[] {
   return key.match(/[0-9a-f]{32,}/g)?.filter(({ length }) => length === 32) ?? [];
 }
 
-function textsIn(fields: Fields, ...names: readonly string[]): string[] {
+function stringFields(fields: Fields, ...names: readonly string[]): string[] {
   return names.map((name) => fields[name]).filter((value) => typeof value === 'string');
 }

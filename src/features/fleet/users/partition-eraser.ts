@@ -9,12 +9,12 @@ import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { type Content, type ErasedParts, partsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { type JournalPartContent, type ErasedParts, journalParts } from '../../../runtime/embedded/store/journal-parts.ts';
 import { blobNamesIn } from '../../../runtime/embedded/store/prune-blobs.ts';
 import {
   type ErasureRequest,
-  FLOW_ROOM,
-  hashOfOwner,
+  FLOW_ACTOR,
+  hashStateOwner,
   STATE_TABLE,
   statePrefix,
   USER_TABLE,
@@ -26,7 +26,7 @@ import type { Ending } from '../../flow/core/steps.ts';
 import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
-import { readLinks, recordsOf, UNINDEXED, UserData } from './user-data.ts';
+import { readLinks, scanRecords, UNINDEXED, UserData } from './user-data.ts';
 
 const BATCH = 1000; // the most records, rows or entries in one commit
 const PARTS_PER_ENTRY = 50_000;
@@ -64,7 +64,7 @@ export interface Erased {
 export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
   if (task.do === 'links') return readLinks(store, task.user);
   if (task.do === 'erasures')
-    return Array.fromAsync(recordsOf(store, [FLOW_ROOM, USER_TABLE], MARK), ({ key }): ErasureNote => ({
+    return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }): ErasureNote => ({
       at: Number.parseInt(key.slice(MARK.length), 10),
       user: key.slice(key.indexOf('-') + 1),
     }));
@@ -75,7 +75,7 @@ export async function performTask(store: ErasableStore, writer: PartitionWriter,
 }
 
 export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
-  const [record] = await store.records({ room: FLOW_ROOM, table: 'outline', keys: [FLOW_ROOM] });
+  const [record] = await store.records({ room: FLOW_ACTOR, table: 'outline', keys: [FLOW_ACTOR] });
   return record === undefined ? null : (JSON.parse(record.value) as StoredOutline);
 }
 
@@ -136,7 +136,7 @@ class PartitionEraser {
     await this.#store.scrub();
     if (outcome === 'erased') {
       const chosen = new Set([...message, ...cause, ...agent]);
-      const links = await Array.fromAsync(recordsOf(this.#store, [FLOW_ROOM, USER_TABLE], userPrefix(user)));
+      const links = await Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)));
       // A message that has arrived since may have written the same state again, so in that case the state links stay.
       const known = links.filter(({ key }) => chosen.has(key.split('/')[3]!));
       const hasNewer = links.some(({ key }) => key.includes('/message/') && !chosen.has(key.split('/')[3]!));
@@ -147,7 +147,7 @@ class PartitionEraser {
       kind: 'decision',
       body: { forgot: user, messages: message.length, complete: outcome === 'erased', by },
     } as const;
-    await this.#writer.apply({ do: 'erase', user, entry, ...(outcome !== 'open' && { mark: markOf(this.#subject) }) });
+    await this.#writer.apply({ do: 'erase', user, entry, ...(outcome !== 'open' && { mark: erasureMark(this.#subject) }) });
   }
 
   async #eraseRecords(): Promise<number> {
@@ -187,16 +187,16 @@ class PartitionEraser {
     for (let polls = 0; left.length > 0 && polls < STATE_POLLS; polls++) {
       await sleep(polls);
       const stored = await Promise.all(
-        left.map((owner) => this.#store.records({ room: FLOW_ROOM, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })),
+        left.map((owner) => this.#store.records({ room: FLOW_ACTOR, table: STATE_TABLE, prefix: statePrefix(owner), limit: 1 })),
       );
       left = left.filter((_, i) => stored[i]!.length > 0);
     }
     for (const owner of left)
-      this.#unreached.add(`a newer message is using a state of the agent ${agentOf(owner)}: erase the user once more`);
+      this.#unreached.add(`a newer message is using a state of the agent ${stateAgent(owner)}: erase the user once more`);
     for (const hash of this.#subject.state)
       if (await this.#data.isShared(hash)) {
-        const { owner } = states.find((one) => hashOfOwner(one.owner) === hash) ?? {};
-        const what = owner === undefined ? 'a deleted state' : `a state of the agent ${agentOf(owner)}`;
+        const { owner } = states.find((one) => hashStateOwner(one.owner) === hash) ?? {};
+        const what = owner === undefined ? 'a deleted state' : `a state of the agent ${stateAgent(owner)}`;
         this.#unreached.add(`${what} was also written by messages of others, so it and their history may quote the user`);
       }
     /* oxlint-enable no-await-in-loop */
@@ -212,11 +212,11 @@ class PartitionEraser {
     const lastWrites = new Map<string, { readonly write: RecordWrite; readonly keep: () => void }>();
     for await (const row of this.#data.rows()) {
       const positions = new Set<number>();
-      for (const [position, { content, text }] of partsOf(row, this.#store.cipher).entries()) {
-        if (content === null || this.#data.relationOf(content) === null) continue;
+      for (const [position, { content, text }] of journalParts(row, this.#store.cipher).entries()) {
+        if (content === null || this.#data.relationToUser(content) === null) continue;
         positions.add(position);
         this.#noteBlobs(text);
-        if ('write' in content) lastWrites.set(nameOf(content), { write: content.write, keep: () => positions.delete(position) });
+        if ('write' in content) lastWrites.set(recordPath(content), { write: content.write, keep: () => positions.delete(position) });
       }
       rows.push({ place: [row.incarnation, row.sequence, row.class], positions });
     }
@@ -252,7 +252,7 @@ class PartitionEraser {
   }
 
   #blobMarks(): Promise<StoredWrite[]> {
-    return Array.fromAsync(recordsOf(this.#store, [FLOW_ROOM, USER_TABLE], `${BLOB_MARK}${this.#subject.user}/`));
+    return Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], `${BLOB_MARK}${this.#subject.user}/`));
   }
 
   #noteBlobs(text: string): void {
@@ -260,21 +260,21 @@ class PartitionEraser {
   }
 }
 
-function markOf({ at, user }: ErasureNote): string {
+function erasureMark({ at, user }: ErasureNote): string {
   return `${MARK}${at}-${user}`;
 }
 
-function nameOf({ write }: Extract<Content, { write: unknown }>): string {
+function recordPath({ write }: Extract<JournalPartContent, { write: unknown }>): string {
   return `${write.room}/${write.table}/${write.key}`;
 }
 
-function agentOf(owner: string): string {
+function stateAgent(owner: string): string {
   return owner.slice(0, owner.indexOf('/'));
 }
 
-function* batches<T>(all: readonly T[], most: number = BATCH, sizeOf: (one: T) => number = () => 1): Generator<T[]> {
+function* batches<T>(all: readonly T[], limit: number = BATCH, measure: (one: T) => number = () => 1): Generator<T[]> {
   for (let from = 0, to = 0; from < all.length; from = to) {
-    for (let size = 0; to < all.length && size < most; to++) size += sizeOf(all[to]!);
+    for (let size = 0; to < all.length && size < limit; to++) size += measure(all[to]!);
     yield all.slice(from, to);
   }
 }

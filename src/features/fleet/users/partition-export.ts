@@ -2,10 +2,10 @@
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
-import { blobOf } from '../../../core/protocol/stored-payload.ts';
+import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { contentsOf } from '../../../runtime/embedded/store/journal-parts.ts';
-import { messageFrom, PAYLOAD_TABLE, STATE_TABLE, type StatePart } from '../../flow/core/index.ts';
+import { partContents } from '../../../runtime/embedded/store/journal-parts.ts';
+import { decodeMessageRecord, PAYLOAD_TABLE, STATE_TABLE, type StatePart } from '../../flow/core/index.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readState } from '../../flow/state-text.ts';
 import { MESSAGE_TABLES } from './ownership.ts';
@@ -25,15 +25,15 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
   };
   const inputs: Json[] = [];
   for await (const row of data.rows())
-    for (const content of contentsOf(row, store.cipher).filter((one) => data.relationOf(one) === 'own'))
+    for (const content of partContents(row, store.cipher).filter((one) => data.relationToUser(one) === 'own'))
       if ('write' in content) keep(content.write);
-      else inputs.push(await readIn(store, withoutState('input' in content ? content.input.input : content.element)));
+      else inputs.push(await inlineBlobs(store, withoutState('input' in content ? content.input.input : content.element)));
   for await (const [record, relation] of data.records(MESSAGE_TABLES)) if (relation === 'own') keep(record);
   const messages: UserExport['messages'][number][] = [];
   const records: Record<string, ExportedRecord[]> = {};
   for (const { table, key, value } of writes.values()) {
     const stored = JSON.parse(value!) as Json;
-    const whole = await readIn(store, table === PAYLOAD_TABLE ? messageFrom(stored) : stored); // oxlint-disable-line no-await-in-loop -- one blob at a time
+    const whole = await inlineBlobs(store, table === PAYLOAD_TABLE ? decodeMessageRecord(stored) : stored); // oxlint-disable-line no-await-in-loop -- one blob at a time
     const { id, type, time, data: payload } = whole as unknown as UserExport['messages'][number];
     if (table === PAYLOAD_TABLE) messages.push({ id, type, time, data: payload });
     else (records[table] ??= []).push({ key, value: whole });
@@ -85,14 +85,14 @@ function withoutState(input: object): unknown {
  * Replaces blob references with their content. It follows only Skein's own fields and stops at a payload, so that a user's data
  * cannot refer to another user's blob.
  */
-async function readIn(store: ErasableStore, stored: unknown, isPayload = false): Promise<Json> {
+async function inlineBlobs(store: ErasableStore, stored: unknown, isPayload = false): Promise<Json> {
   const value = stored as Json;
-  if (blobOf(value) !== null) return loadPayload(store.blobs, value, 'a payload of the user');
+  if (referencedBlob(value) !== null) return loadPayload(store.blobs, value, 'a payload of the user');
   if (isPayload || !isPlainObject(value)) return value;
   const whole = { ...value } as Record<string, Json>;
   for (const field of PAYLOAD_FIELDS.filter((name) => Object.hasOwn(whole, name))) {
     const isOutcome = field === 'value' && 'status' in whole;
-    whole[field] = await readIn(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome); // oxlint-disable-line no-await-in-loop -- one blob at a time
+    whole[field] = await inlineBlobs(store, whole[field], ['data', 'value', 'result', 'text'].includes(field) && !isOutcome); // oxlint-disable-line no-await-in-loop -- one blob at a time
   }
   return whole;
 }

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { fleet as shards } from '../../../core/contracts/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
-import { bufferOf } from '../../../runtime/embedded/crypto/stream-key.ts';
+import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
 import { type FleetShard, usersOfCallers } from '../fleet-shard.ts';
 import { shardName } from '../names.ts';
-import { recordsOf } from './user-data.ts';
+import { scanRecords } from './user-data.ts';
 import { EmptyStoreError, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { prunedBefore } from '../../../runtime/embedded/store/history-blocks.ts';
@@ -27,12 +27,12 @@ export interface ShardPlace {
 }
 
 /** Returns a note for the operator if the shard's store mentions the user. `user` is the hash of the user's id. */
-export async function shardCopies({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
+export async function findShardCopies({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
   const path = join(home, 'hosts', hostId(REALM, shardName(fleet)), 'store.db');
   if (!existsSync(path)) return [];
   const command = `skein prune host/${REALM}/${shardName(fleet)} --older-than 1s`;
   try {
-    for await (const text of textsOf(path))
+    for await (const text of storedTexts(path))
       if (usersOfCallers(text).some((one) => userHash(one) === user))
         return [`the shard of ${fleet} has recorded their calls between fleets: once the results have expired, run ${command}`];
     // Pruning leaves deleted text in the file's free pages, so a pruned store is rebuilt.
@@ -45,12 +45,12 @@ export async function shardCopies({ home, fleet, shard }: ShardPlace, user: stri
   return [];
 }
 
-async function* textsOf(path: string): AsyncGenerator<string> {
+async function* storedTexts(path: string): AsyncGenerator<string> {
   const store = sqliteErasable(path, {
     openedAt: 0,
     scrub: (done) => done(new StoreError('failed', `${path} is open for reading only`)),
   });
-  for await (const { value } of recordsOf(store, [shards.FLEET_ROOM, shards.NEED_TABLE])) yield value;
+  for await (const { value } of scanRecords(store, [shards.FLEET_ACTOR, shards.NEED_TABLE])) yield value;
   for await (const page of store.journal())
-    for (const { inputs, writes } of page) yield* [inputs, writes].map((bytes) => bufferOf(bytes).toString('latin1'));
+    for (const { inputs, writes } of page) yield* [inputs, writes].map((bytes) => asBuffer(bytes).toString('latin1'));
 }

@@ -3,12 +3,12 @@
  * cancelled at the fleet's next start.
  */
 import { join } from 'node:path';
-import { DEAD_TABLE, HOST_ROOM } from '../../../core/contracts/host.ts';
+import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
-import { witnessOf } from '../../../runtime/embedded/places.ts';
+import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
 import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
-import { type ErasureRequest, FLOW_ROOM, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
+import { type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import { stateKey } from '../../flow/core/state.ts';
 import { fileBacklog } from '../backlog/file.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../fleet-memory.ts';
@@ -35,8 +35,8 @@ export async function repeatStoppedErasures(home: string, fleet: string): Promis
 function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => Promise<T>): Promise<T> {
   const directory = partitionDirectory(home, fleet, 0);
   const path = join(directory, 'store.db');
-  return withClosedStore(path, { path: witnessOf(home), name: `host/flow/${fleet}` }, async (closed) => {
-    const [store, writer] = [sqliteErasable(path, closed.store), writerOf(closed)];
+  return withClosedStore(path, { path: witnessPath(home), name: `host/flow/${fleet}` }, async (closed) => {
+    const [store, writer] = [sqliteErasable(path, closed.store), closedStoreWriter(closed)];
     const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
     try {
       return await use({
@@ -57,8 +57,8 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
   });
 }
 
-function writerOf({ commit }: ClosedStore): PartitionWriter {
-  const write = (table: string, key: string, value: string | null = null, room = FLOW_ROOM): RecordWrite => ({
+function closedStoreWriter({ commit }: ClosedStore): PartitionWriter {
+  const write = (table: string, key: string, value: string | null = null, room = FLOW_ACTOR): RecordWrite => ({
     room,
     table,
     key,
@@ -69,7 +69,7 @@ function writerOf({ commit }: ClosedStore): PartitionWriter {
     stops: ['retained', 'signal', 'breaker', 'step'],
     dropLetter: (key) =>
       commit(
-        [write(DEAD_TABLE, key, null, HOST_ROOM)],
+        [write(DEAD_TABLE, key, null, HOST_ACTOR)],
         [{ kind: 'decision', body: { letter: key, done: 'dropped', by: 'an erasure' } }],
       ),
     apply({ records = [], states = [], mark, entry }: ErasureRequest) {

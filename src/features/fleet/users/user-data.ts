@@ -6,31 +6,31 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import {
-  FLOW_ROOM,
-  hashOfOwner,
+  FLOW_ACTOR,
+  hashStateOwner,
   isKeyedByUser,
   STATE_TABLE,
   USER_TABLE,
-  userIn,
+  userFromSession,
   userPrefix,
   withUser,
   writersPrefix,
 } from '../../flow/core/index.ts';
-import { bufferOf } from '../../../runtime/embedded/crypto/stream-key.ts';
-import { type Content, contentsOf } from '../../../runtime/embedded/store/journal-parts.ts';
+import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import type { LinkKind } from '../../flow/core/user-index.ts';
-import { envelopeOf, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
+import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
 /** The bytes with which a write to an agent's state starts in the packed writes of a commit. */
-const STATE_WRITE = FLOW_ROOM + STATE_TABLE;
-const INDEX_WRITE = FLOW_ROOM + USER_TABLE;
+const STATE_WRITE = FLOW_ACTOR + STATE_TABLE;
+const INDEX_WRITE = FLOW_ACTOR + USER_TABLE;
 
 /**
  * How data relates to the user. `own` belongs to one of their messages. `cause` belongs to a message that caused one of theirs,
@@ -43,7 +43,7 @@ export interface FoundState {
   readonly parts: readonly StoredWrite[];
 }
 
-export async function* recordsOf(store: ErasableStore, [room, table]: TableName, prefix = ''): AsyncGenerator<StoredWrite> {
+export async function* scanRecords(store: ErasableStore, [room, table]: TableName, prefix = ''): AsyncGenerator<StoredWrite> {
   for (let position = {}; ;) {
     const page = await store.records({ room, table, prefix, limit: PAGE, ...position }); // oxlint-disable-line no-await-in-loop -- page by page
     yield* page;
@@ -54,7 +54,7 @@ export async function* recordsOf(store: ErasableStore, [room, table]: TableName,
 
 export async function readLinks(store: ErasableStore, user: string): Promise<Links> {
   const links: Record<LinkKind, string[]> = { message: [], cause: [], state: [], agent: [] };
-  for await (const { key } of recordsOf(store, [FLOW_ROOM, USER_TABLE], userPrefix(user))) {
+  for await (const { key } of scanRecords(store, [FLOW_ACTOR, USER_TABLE], userPrefix(user))) {
     const [, , kind, name] = key.split('/');
     links[kind as LinkKind].push(name!);
   }
@@ -98,36 +98,36 @@ export class UserData {
   async everHadUnindexed(): Promise<boolean> {
     return (
       this.hasUnindexed ||
-      (await this.#store.records({ room: FLOW_ROOM, table: USER_TABLE, keys: [this.unindexedMark] })).length > 0
+      (await this.#store.records({ room: FLOW_ACTOR, table: USER_TABLE, keys: [this.unindexedMark] })).length > 0
     );
   }
 
   async *records(tables: readonly TableName[]): AsyncGenerator<readonly [StoredWrite, Relation]> {
     for (const table of tables)
-      for await (const write of recordsOf(this.#store, table)) {
+      for await (const write of scanRecords(this.#store, table)) {
         // Skip a flow record that mentions no known id, since a text search is cheaper than parsing. Only the host's records can
         // name the user without such an id.
-        if (write.room === FLOW_ROOM && this.#mentioned.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
-        const relation = this.relationOf({ write, index: 0 });
+        if (write.room === FLOW_ACTOR && this.#mentioned.size <= FEW_IDS && !this.#isMentionedIn(write)) continue;
+        const relation = this.relationToUser({ write, index: 0 });
         if (relation !== null) yield [write, relation];
       }
   }
 
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
-    for await (const part of this.#states.size === 0 ? [] : recordsOf(this.#store, [FLOW_ROOM, STATE_TABLE]))
-      if (this.#isState(part)) found.set(ownerOf(part), [...(found.get(ownerOf(part)) ?? []), part]);
+    for await (const part of this.#states.size === 0 ? [] : scanRecords(this.#store, [FLOW_ACTOR, STATE_TABLE]))
+      if (this.#isState(part)) found.set(stateRecordOwner(part), [...(found.get(stateRecordOwner(part)) ?? []), part]);
     return Array.from(found, ([owner, parts]) => ({ owner, parts }));
   }
 
   /** Whether a state was also written by messages of other users, or by messages without a user. */
   async isShared(ownerHash: string): Promise<boolean> {
-    const writers = await this.#store.records({ room: FLOW_ROOM, table: USER_TABLE, prefix: writersPrefix(ownerHash), limit: 2 });
+    const writers = await this.#store.records({ room: FLOW_ACTOR, table: USER_TABLE, prefix: writersPrefix(ownerHash), limit: 2 });
     return writers.some(({ key }) => !key.endsWith(this.#subject.user));
   }
 
   async isOwnState({ owner }: FoundState): Promise<boolean> {
-    return isKeyedByUser(owner, this.#subject.user) || !(await this.isShared(hashOfOwner(owner)));
+    return isKeyedByUser(owner, this.#subject.user) || !(await this.isShared(hashStateOwner(owner)));
   }
 
   /** The rows of the journal that contain data of the user. */
@@ -136,19 +136,19 @@ export class UserData {
     const mentions = mentionTest(this.#mentioned, [this.#subject.user]);
     const hasState = (row: JournalRow): boolean =>
       this.#states.size > 0 &&
-      bufferOf(row.writes).includes(STATE_WRITE) &&
+      asBuffer(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isState(write));
     const types = Object.keys(this.#fields);
     const mayBeUnindexed = ({ inputs, writes }: JournalRow): boolean =>
-      !bufferOf(writes).includes(INDEX_WRITE) && types.some((type) => bufferOf(inputs).includes(type));
+      !asBuffer(writes).includes(INDEX_WRITE) && types.some((type) => asBuffer(inputs).includes(type));
     for await (const page of this.#store.journal())
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
-        const mayMatch = cipher !== null || mentions(bufferOf(row.inputs)) || mentions(bufferOf(row.writes)) || hasState(row);
+        const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const known = this.ids.size;
-        const matches = contentsOf(row, cipher).filter((content) => this.relationOf(content) !== null);
-        this.hasUnindexed ||= this.ids.size > known && !bufferOf(row.writes).includes(this.#subject.user);
+        const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
+        this.hasUnindexed ||= this.ids.size > known && !asBuffer(row.writes).includes(this.#subject.user);
         if (matches.length > 0) yield row;
       }
   }
@@ -165,19 +165,19 @@ export class UserData {
   }> {
     for await (const page of this.#store.entries(mentionTest(this.#mentioned)))
       for (const { index, header, body: bytes } of page) {
-        const body = Object(JSON.parse(bufferOf(bytes!).toString())) as Readonly<Record<string, Json>>;
+        const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
         const relation = this.#relationTo(idsOfEntry(body));
         if (relation === 'own' || (relation === 'cause' && ('detail' in body || 'results' in body)))
           yield { index, header, body, relation };
       }
   }
 
-  relationOf(content: Content): Relation | null {
+  relationToUser(content: JournalPartContent): Relation | null {
     if ('write' in content && this.#isState(content.write)) return 'own';
     // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
-    const envelope = envelopeOf(content);
-    if (envelope !== null && !this.ids.has(envelope.id) && this.#names(envelope))
+    const envelope = findEnvelope(content);
+    if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope))
       for (const set of [this.ids, this.#mentioned]) set.add(envelope.id);
     return this.#relationTo(idsOfContent(content));
   }
@@ -191,24 +191,24 @@ export class UserData {
     return ids.some((id) => this.ids.has(id)) ? 'own' : ids.some((id) => this.#causes.has(id)) ? 'cause' : null;
   }
 
-  #names(envelope: Envelope): boolean {
+  #namesUser(envelope: Envelope): boolean {
     const { type, data, correlation, time } = envelope;
     const field = this.#fields[type];
     const { user } = withUser(
-      { data: data as Json, correlation, ...userIn(envelope) },
+      { data: data as Json, correlation, ...userFromSession(envelope) },
       field === undefined ? {} : { user: field },
     );
     return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
   }
 
   #isState(write: RecordWrite): boolean {
-    if (write.table !== STATE_TABLE || write.room !== FLOW_ROOM || this.#states.size === 0) return false;
-    const owner = ownerOf(write);
-    if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashOfOwner(owner)));
+    if (write.table !== STATE_TABLE || write.room !== FLOW_ACTOR || this.#states.size === 0) return false;
+    const owner = stateRecordOwner(write);
+    if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashStateOwner(owner)));
     return this.#isLinked.get(owner)!;
   }
 }
 
-function ownerOf({ key }: RecordWrite): string {
+function stateRecordOwner({ key }: RecordWrite): string {
   return key.slice(0, key.lastIndexOf('\n'));
 }

@@ -39,7 +39,7 @@ export interface ApprovalRecord {
 }
 
 /** What happens to a held message: it keeps waiting, its handler starts, or it becomes a dead letter for this reason. */
-export type Held = 'wait' | 'start' | Refusal;
+export type ApprovalOutcome = 'wait' | 'start' | Refusal;
 
 /** The hash that a decision signs. `address` is the flow's host, so that a decision is valid in one flow only. */
 export function messageHash(address: string, { id, type, data, source, time }: FlowMessage): string {
@@ -82,13 +82,13 @@ export class Approvals {
   /**
    * The approval state for the payload of every attempt. Once requested, approval is needed even if the policy has changed since.
    */
-  stateOf(messageId: string): { readonly approval?: ApprovalState } {
+  approvalState(messageId: string): { readonly approval?: ApprovalState } {
     const record = this.#records.get(messageId);
     return record === undefined ? {} : { approval: { decision: record.decision } };
   }
 
   /** Call when the policy gate's verdict for this agent was `ask`. Only the first call for a message creates a request. */
-  ask(agent: string, message: FlowMessage, reason: string, now: Millis, out: Effects): Held {
+  ask(agent: string, message: FlowMessage, reason: string, now: Millis, out: Effects): ApprovalOutcome {
     const record = this.#records.get(message.id);
     if (record === undefined) {
       const hash = messageHash(this.#address, message);
@@ -98,7 +98,7 @@ export class Approvals {
       out.audit({ kind: 'decision', body });
       return 'wait';
     }
-    if (record.decision !== null) return outcomeOf(record.decision);
+    if (record.decision !== null) return decisionOutcome(record.decision);
     if (!record.agents.includes(agent)) this.#put({ ...record, agents: [...record.agents, agent] }, out);
     return 'wait';
   }
@@ -106,7 +106,7 @@ export class Approvals {
   /**
    * Records a verified decision and replies to its sender. Returns the agents that were waiting, and what happens to the message.
    */
-  decide(decision: ApprovalDecision, out: Effects): { readonly agents: readonly string[]; readonly held: Held } {
+  decide(decision: ApprovalDecision, out: Effects): { readonly agents: readonly string[]; readonly held: ApprovalOutcome } {
     const record = this.#records.get(decision.message);
     const problem = findUndecidable(record, decision);
     if (record === undefined || problem !== null) {
@@ -116,7 +116,7 @@ export class Approvals {
     this.#put({ ...record, decision }, out);
     out.audit({ kind: 'decision', body: decisionEntry(record, decision) });
     out.answer({});
-    return { agents: record.agents, held: outcomeOf(decision) };
+    return { agents: record.agents, held: decisionOutcome(decision) };
   }
 
   /**
@@ -156,7 +156,7 @@ export function findUndecidable(record: ApprovalRecord | undefined, { hash }: Pi
   return `${record.id} was already ${decision === 'approve' ? 'approved' : 'rejected'} by ${by}`;
 }
 
-function outcomeOf({ decision, by, comment }: ApprovalDecision): Held {
+function decisionOutcome({ decision, by, comment }: ApprovalDecision): ApprovalOutcome {
   return decision === 'approve'
     ? 'start'
     : { reason: 'denied', detail: `rejected by ${by}${comment === '' ? '' : `: ${comment}`}` };

@@ -28,7 +28,7 @@ const NUMBER_DIGITS = 12;
 const TIME_DIGITS = 15;
 
 /** An output of a flow. */
-export interface SaidOutside {
+export interface NumberedOutput {
   /** Its position in the output log, from 1 and without gaps. */
   readonly number: number;
   readonly message: FlowMessage;
@@ -117,16 +117,16 @@ export class Archive {
   }
 
   /** Deletes the expired records among those that the read `EXPIRY` has returned. */
-  swept(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+  deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
     this.#isSweeping = records.length > 0;
-    let room = BATCH_DELETES_MAX;
+    let deletesLeft = BATCH_DELETES_MAX;
     for (const { key, value } of records) {
       const at = Number(key.slice(0, TIME_DIGITS));
       if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const view = value === true ? null : (value as unknown as ExpiredView);
       if (view === null) out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
-      out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, room, out)) as Json);
-      if ((room -= view?.batches ?? 0) <= 0) break;
+      out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, deletesLeft, out)) as Json);
+      if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
     }
     if (this.#isSweeping) out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: DELETES_MAX });
   }

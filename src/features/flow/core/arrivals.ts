@@ -5,7 +5,7 @@
  * An item is one message at one agent. A stand-in is a local item that waits for the result of an item in another partition.
  */
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
-import { messageFrom } from './items.ts';
+import { decodeMessageRecord } from './items.ts';
 import type { Partition } from './partition.ts';
 import type { MessageTransfer, Transfer, TransferBatch, TransferReceipt } from './streams.ts';
 import type { Workload } from './workload.ts';
@@ -46,11 +46,11 @@ export class Arrivals {
     const { spans, streams } = this.#partition;
     switch (transfer.is) {
       case 'message':
-        return this.#take(from, transfer, context, out);
+        return this.#acceptMessage(from, transfer, context, out);
       case 'permit':
         return work.keyLimits.receive(transfer, from, context.now, out);
       case 'output':
-        return work.archive.publish(messageFrom(transfer.message), out);
+        return work.archive.publish(decodeMessageRecord(transfer.message), out);
       case 'ended': {
         const standIn = work.items.get(transfer.key);
         if (standIn?.record.remote !== from) return;
@@ -86,7 +86,7 @@ export class Arrivals {
     }
   }
 
-  #take(from: number, transfer: MessageTransfer, context: Context, out: ColdEffects): void {
+  #acceptMessage(from: number, transfer: MessageTransfer, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { spans } = this.#partition;
     const { agent, root, isAwaited, owner, callers, followed, options } = transfer;
@@ -94,7 +94,7 @@ export class Arrivals {
     const { correlation } = message;
     spans.received(correlation, from, root, out);
     if (followed !== undefined) {
-      const known = work.follow(correlation, followed.at);
+      const known = work.trackInput(correlation, followed.at);
       if (followed.since > known.since || (followed.since === known.since && followed.looped > known.looped))
         Object.assign(known, { looped: followed.looped, since: followed.since });
     }

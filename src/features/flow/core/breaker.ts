@@ -67,12 +67,12 @@ export class AgentCircuit {
     return null;
   }
 
-  /** Reports the end of a run. `hasWorked` is null if the outcome does not show whether the agent is healthy. */
-  end(permit: number, hasWorked: boolean | null, now: Millis): void {
+  /** Reports the end of a run. `hasSucceeded` is null if the outcome does not show whether the agent is healthy. */
+  end(permit: number, hasSucceeded: boolean | null, now: Millis): void {
     if (this.#circuit === null) return;
-    if (hasWorked === null) this.#circuit.withdraw(permit, now);
-    else if (hasWorked && this.isOpen) this.reset(now);
-    else this.isOpen = this.#circuit.report(permit, hasWorked, now) !== 'closed';
+    if (hasSucceeded === null) this.#circuit.withdraw(permit, now);
+    else if (hasSucceeded && this.isOpen) this.reset(now);
+    else this.isOpen = this.#circuit.report(permit, hasSucceeded, now) !== 'closed';
   }
 
   reset(now: Millis): void {

@@ -100,14 +100,14 @@ export interface Account {
 /** In a cluster: one partition's view of the accounts of all partitions. An account is named after its agent, or `WHOLE`. */
 export interface SharedBudgets {
   /** Reports a change of this partition's account. The change is not durable yet. */
-  update(who: string, account: Account): void;
+  update(accountName: string, account: Account): void;
   /**
    * Returns null if a handler, or an operation that reserves `wanted`, may start. Otherwise returns when to ask again, which may
    * be `Infinity`.
    */
-  pausedUntil(who: string, limit: Budget, now: Millis, wanted?: Spend): Millis | null;
+  pausedUntil(accountName: string, limit: Budget, now: Millis, wanted?: Spend): Millis | null;
   /** The sum of the accounts of all partitions. */
-  total(who: string, limit: Budget, now: Millis): BudgetStatus;
+  total(accountName: string, limit: Budget, now: Millis): BudgetStatus;
 }
 
 export const ZERO: Amount = { tokens: 0, nanoUsd: 0 };
@@ -118,13 +118,13 @@ export class Budgets {
   readonly #limits = new Map<string, Budget | null>();
   readonly #accounts = new Map<string, Account>();
   /** The earliest end of a window in which something was spent. */
-  #rollsAt = Infinity;
+  #windowEndsAt = Infinity;
   readonly #shared: SharedBudgets | undefined;
-  #asksAgainAt = Infinity;
+  #recheckAt = Infinity;
   /** The open reservations, by item key and then by operation position. They are not stored, so they end with the process. */
   readonly #reservations = new Map<string, Map<number, Amount & Omit<Reservation, 'usd'>>>();
   readonly #metered = new Set<string>();
-  #mayHaveRoom = true;
+  #mayHaveFreedBudget = true;
 
   /** `agents` are the agents that budgets apply to, which excludes system agents. `whole` is the budget of the flow. */
   constructor(
@@ -138,32 +138,32 @@ export class Budgets {
     this.#limits.set(WHOLE, whole);
   }
 
-  load(who: string, value: Json): void {
+  load(accountName: string, value: Json): void {
     const { reserved: _, ...account } = value as unknown as Account;
-    this.#accounts.set(who, account);
+    this.#accounts.set(accountName, account);
   }
 
   /** Call at the end of loading: applies the limits of this program to the stored accounts. */
   loaded(now: Millis, out: Effects): void {
-    for (const who of new Set([...this.#limits.keys(), ...this.#accounts.keys()])) {
-      const limit = this.#limits.get(who) ?? null;
-      const stored = this.#accounts.get(who);
-      if (stored !== undefined || limit !== null) this.#put(who, evaluate({ ...(stored ?? EMPTY), limit }, now), out);
+    for (const accountName of new Set([...this.#limits.keys(), ...this.#accounts.keys()])) {
+      const limit = this.#limits.get(accountName) ?? null;
+      const stored = this.#accounts.get(accountName);
+      if (stored !== undefined || limit !== null) this.#put(accountName, evaluate({ ...(stored ?? EMPTY), limit }, now), out);
     }
     this.#schedule(out);
   }
 
   /** Adds to the accounts of the agent and of the flow. `spend` must have passed `findInvalidSpend`. */
   spend(agent: string, spend: Spend, now: Millis, out: Effects): void {
-    const amount = amountOf(spend);
-    for (const who of [agent, WHOLE]) {
-      const before = evaluate(this.#accounts.get(who) ?? EMPTY, now);
-      const window = before.limit?.perMs === undefined ? ZERO : sum(before.window, amount);
-      const after = evaluate({ ...before, total: sum(before.total, amount), window, at: now }, now);
-      this.#put(who, after, out);
+    const amount = toAmount(spend);
+    for (const accountName of [agent, WHOLE]) {
+      const before = evaluate(this.#accounts.get(accountName) ?? EMPTY, now);
+      const window = before.limit?.perMs === undefined ? ZERO : addAmounts(before.window, amount);
+      const after = evaluate({ ...before, total: addAmounts(before.total, amount), window, at: now }, now);
+      this.#put(accountName, after, out);
       if (after.exhausted && !before.exhausted) {
         const { limit, used, resumesAt } = budgetStatus(after as unknown as Json);
-        out.audit({ kind: 'decision', body: { budget_exhausted: who, limit, used, resumes_at: resumesAt } as unknown as Json });
+        out.audit({ kind: 'decision', body: { budget_exhausted: accountName, limit, used, resumes_at: resumesAt } as unknown as Json });
       }
     }
     this.#schedule(out);
@@ -177,13 +177,13 @@ export class Budgets {
   /** Whether the agent must not start a handler now. A timer wakes the actor when a window ends. */
   isPaused(agent: string, now: Millis, out: Effects): boolean {
     if (this.#accounts.size === 0) return false;
-    if (now >= this.#rollsAt) {
-      for (const [who, account] of this.#accounts) if (windowEnd(account) <= now) this.#put(who, evaluate(account, now), out);
+    if (now >= this.#windowEndsAt) {
+      for (const [accountName, account] of this.#accounts) if (windowEnd(account) <= now) this.#put(accountName, evaluate(account, now), out);
       this.#schedule(out);
-      this.#mayHaveRoom = true;
+      this.#mayHaveFreedBudget = true;
     }
     if (!this.#limits.has(agent) || this.#metered.has(agent)) return false;
-    return [agent, WHOLE].some((who) => this.#accounts.get(who)?.exhausted === true || this.#isSpentElsewhere(who, now, out));
+    return [agent, WHOLE].some((accountName) => this.#accounts.get(accountName)?.exhausted === true || this.#isSpentElsewhere(accountName, now, out));
   }
 
   /** Whether an operation of an item may start. If so, `reserve` is reserved until `release` is called. */
@@ -193,10 +193,10 @@ export class Budgets {
     if (reserve === undefined && this.#metered.has(agent)) return true;
     const { usd, ...shortage } = this.#affordable(agent, reserve?.usd ?? 0, now);
     const wanted = { ...reserve, usd };
-    const fits = (who: string): boolean => {
-      const account = this.#accounts.get(who);
+    const fits = (accountName: string): boolean => {
+      const account = this.#accounts.get(accountName);
       if (account?.limit == null) return true;
-      return hasRoom(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(who, now, out, wanted);
+      return canAfford(budgetStatus(account as unknown as Json), wanted) && !this.#isSpentElsewhere(accountName, now, out, wanted);
     };
     if (!fits(agent) || !fits(WHOLE)) return false;
     if (reserve !== undefined) this.hold(agent, itemKey, at, wanted, out, shortage);
@@ -213,18 +213,18 @@ export class Budgets {
     shortage: Omit<Reservation, 'usd'> = NO_SHORTAGE,
   ): void {
     const held = this.#reservations.get(itemKey) ?? new Map<number, Amount & typeof shortage>();
-    this.#reservations.set(itemKey, held.set(at, { ...amountOf(amount), ...shortage }));
-    this.#reserve(agent, amountOf(amount), out);
+    this.#reservations.set(itemKey, held.set(at, { ...toAmount(amount), ...shortage }));
+    this.#reserve(agent, toAmount(amount), out);
   }
 
   /** The account (the agent or `WHOLE`) whose budget has nothing left, or less than `wanted`. Reservations are not counted. */
-  findShort(agent: string, wanted: Spend, now: Millis): string | undefined {
-    return [agent, WHOLE].find((who) => {
-      const account = this.#accounts.get(who);
+  findExhaustedAccount(agent: string, wanted: Spend, now: Millis): string | undefined {
+    return [agent, WHOLE].find((accountName) => {
+      const account = this.#accounts.get(accountName);
       if (account?.limit == null) return false;
       const { reserved: _, ...status } =
-        this.#shared?.total(who, account.limit, now) ?? totalBudget([account], account.limit, now);
-      return !hasRoom(status, wanted);
+        this.#shared?.total(accountName, account.limit, now) ?? totalBudget([account], account.limit, now);
+      return !canAfford(status, wanted);
     });
   }
 
@@ -236,7 +236,7 @@ export class Budgets {
   }
 
   /** The first reservation of an item, or null. */
-  reservationOf(itemKey: string): Reservation | null {
+  firstReservation(itemKey: string): Reservation | null {
     const [held] = this.#reservations.get(itemKey)?.values() ?? [];
     return held === undefined ? null : { usd: held.nanoUsd / NANO, renewsAt: held.renewsAt, isWhole: held.isWhole };
   }
@@ -249,28 +249,28 @@ export class Budgets {
       if (position !== (at ?? position)) continue;
       held.delete(position);
       this.#reserve(itemKey.slice(0, itemKey.indexOf('/')), { tokens: -tokens, nanoUsd: -nanoUsd }, out);
-      this.#mayHaveRoom = true;
+      this.#mayHaveFreedBudget = true;
     }
     if (held.size === 0) this.#reservations.delete(itemKey);
   }
 
   /** Call whenever a timer of the actor fires. */
   fire(timer: string): void {
-    if (timer === SHARED_TIMER || timer === BUDGET_TIMER) this.#mayHaveRoom = true;
+    if (timer === SHARED_TIMER || timer === BUDGET_TIMER) this.#mayHaveFreedBudget = true;
   }
 
   /** Whether operations that were refused may fit now. `takeChange` resets it. */
   get hasChanged(): boolean {
-    return this.#mayHaveRoom;
+    return this.#mayHaveFreedBudget;
   }
 
   checkAgain(): void {
-    this.#mayHaveRoom = true;
+    this.#mayHaveFreedBudget = true;
   }
 
   takeChange(): boolean {
-    const hasChanged = this.#mayHaveRoom;
-    this.#mayHaveRoom = false;
+    const hasChanged = this.#mayHaveFreedBudget;
+    this.#mayHaveFreedBudget = false;
     return hasChanged;
   }
 
@@ -279,7 +279,7 @@ export class Budgets {
    * something.
    */
   status(): ReadonlyMap<string, BudgetStatus> {
-    return new Map([...this.#accounts].map(([who, account]) => [who, budgetStatus(account as unknown as Json)]));
+    return new Map([...this.#accounts].map(([accountName, account]) => [accountName, budgetStatus(account as unknown as Json)]));
   }
 
   /**
@@ -288,12 +288,12 @@ export class Budgets {
    */
   #affordable(agent: string, usd: number, now: Millis): Reservation {
     let most: Reservation = { usd, renewsAt: null, isWhole: false };
-    for (const who of this.#metered.has(agent) ? [agent, WHOLE] : []) {
-      const account = this.#accounts.get(who);
+    for (const accountName of this.#metered.has(agent) ? [agent, WHOLE] : []) {
+      const account = this.#accounts.get(accountName);
       if (account?.limit?.usd === undefined) continue;
       const { limit } = account;
-      const { used } = this.#shared?.total(who, limit, now) ?? budgetStatus(account as unknown as Json);
-      const left = Math.max(0, amountOf(limit).nanoUsd - amountOf(used).nanoUsd) / NANO;
+      const { used } = this.#shared?.total(accountName, limit, now) ?? budgetStatus(account as unknown as Json);
+      const left = Math.max(0, toAmount(limit).nanoUsd - toAmount(used).nanoUsd) / NANO;
       const renewsAt = limit.perMs === undefined ? null : now - (now % limit.perMs) + limit.perMs;
       if (left < most.usd) most = { usd: left, renewsAt, isWhole: used.usd === 0 };
     }
@@ -301,32 +301,32 @@ export class Budgets {
   }
 
   #reserve(agent: string, amount: Amount, out: Effects): void {
-    for (const who of [agent, WHOLE]) {
-      const account = this.#accounts.get(who);
-      if (account?.limit != null) this.#put(who, { ...account, reserved: sum(account.reserved ?? ZERO, amount) }, out);
+    for (const accountName of [agent, WHOLE]) {
+      const account = this.#accounts.get(accountName);
+      if (account?.limit != null) this.#put(accountName, { ...account, reserved: addAmounts(account.reserved ?? ZERO, amount) }, out);
     }
   }
 
-  #isSpentElsewhere(who: string, now: Millis, out: Effects, wanted?: Spend): boolean {
-    const limit = this.#limits.get(who) ?? null;
-    const until = limit === null ? null : (this.#shared?.pausedUntil(who, limit, now, wanted) ?? null);
+  #isSpentElsewhere(accountName: string, now: Millis, out: Effects, wanted?: Spend): boolean {
+    const limit = this.#limits.get(accountName) ?? null;
+    const until = limit === null ? null : (this.#shared?.pausedUntil(accountName, limit, now, wanted) ?? null);
     if (until === null) return false;
     // The timer that is due is replaced below.
-    if (this.#asksAgainAt <= now) [this.#asksAgainAt, this.#mayHaveRoom] = [Infinity, true];
-    if (until < this.#asksAgainAt) out.timer(SHARED_TIMER, (this.#asksAgainAt = until));
+    if (this.#recheckAt <= now) [this.#recheckAt, this.#mayHaveFreedBudget] = [Infinity, true];
+    if (until < this.#recheckAt) out.timer(SHARED_TIMER, (this.#recheckAt = until));
     return true;
   }
 
-  #put(who: string, account: Account, out: Effects): void {
-    this.#shared?.update(who, account);
-    this.#accounts.set(who, account);
-    out.put(BUDGET_TABLE, who, account as unknown as Json);
+  #put(accountName: string, account: Account, out: Effects): void {
+    this.#shared?.update(accountName, account);
+    this.#accounts.set(accountName, account);
+    out.put(BUDGET_TABLE, accountName, account as unknown as Json);
   }
 
   #schedule(out: Effects): void {
     const at = Math.min(...[...this.#accounts.values()].map(windowEnd));
-    if (at !== this.#rollsAt) out.timer(BUDGET_TIMER, at === Infinity ? null : at);
-    this.#rollsAt = at;
+    if (at !== this.#windowEndsAt) out.timer(BUDGET_TIMER, at === Infinity ? null : at);
+    this.#windowEndsAt = at;
   }
 }
 
@@ -334,28 +334,28 @@ export class Budgets {
 export function budgetStatus(record: Json): BudgetStatus {
   const account = record as unknown as Account;
   const { limit, total, reserved = ZERO, exhausted, resumesAt } = account;
-  const status = { limit, used: inDollars(usedOf(account)), total: inDollars(total), exhausted, resumesAt };
+  const status = { limit, used: inDollars(usedAmount(account)), total: inDollars(total), exhausted, resumesAt };
   return reserved.tokens + reserved.nanoUsd === 0 ? status : { ...status, reserved: inDollars(reserved) };
 }
 
 /** Whether the budget, minus what is used and reserved, is above zero and at least `wanted`. */
-export function hasRoom(status: BudgetStatus, wanted: Spend): boolean {
-  const [left, needed] = [roomIn(status), amountOf(wanted)];
+export function canAfford(status: BudgetStatus, wanted: Spend): boolean {
+  const [left, needed] = [remainingAmount(status), toAmount(wanted)];
   return left.tokens >= Math.max(1, needed.tokens) && left.nanoUsd >= Math.max(1, needed.nanoUsd);
 }
 
 /** Whether what is used and reserved is within the limit. */
 export function coversReservations(status: BudgetStatus): boolean {
-  const { tokens, nanoUsd } = roomIn(status);
+  const { tokens, nanoUsd } = remainingAmount(status);
   return tokens >= 0 && nanoUsd >= 0;
 }
 
-function roomIn({ limit, used, reserved }: BudgetStatus): Amount {
-  const [most, taken] = [amountOf({ tokens: Infinity, usd: Infinity, ...limit }), sum(amountOf(used), amountOf(reserved ?? {}))];
+function remainingAmount({ limit, used, reserved }: BudgetStatus): Amount {
+  const [most, taken] = [toAmount({ tokens: Infinity, usd: Infinity, ...limit }), addAmounts(toAmount(used), toAmount(reserved ?? {}))];
   return { tokens: most.tokens - taken.tokens, nanoUsd: most.nanoUsd - taken.nanoUsd };
 }
 
-export function amountOf({ tokens = 0, usd = 0 }: Spend): Amount {
+export function toAmount({ tokens = 0, usd = 0 }: Spend): Amount {
   return { tokens, nanoUsd: Math.round(usd * NANO) };
 }
 
@@ -363,9 +363,9 @@ export function amountOf({ tokens = 0, usd = 0 }: Spend): Amount {
 export function totalBudget(accounts: Iterable<Account>, limit: Budget | null, now: Millis): BudgetStatus {
   let [total, window, reserved] = [ZERO, ZERO, ZERO];
   for (const account of accounts) {
-    total = sum(total, account.total);
-    reserved = sum(reserved, account.reserved ?? ZERO);
-    window = sum(window, evaluate({ ...account, limit }, now).window);
+    total = addAmounts(total, account.total);
+    reserved = addAmounts(reserved, account.reserved ?? ZERO);
+    window = addAmounts(window, evaluate({ ...account, limit }, now).window);
   }
   return budgetStatus(evaluate({ ...EMPTY, limit, total, window, reserved, at: now }, now) as unknown as Json);
 }
@@ -412,7 +412,7 @@ function evaluate(stored: Account, now: Millis): Account {
   const account = windowEnd(stored) <= now ? { ...stored, window: ZERO } : stored;
   const isReached = ({ tokens, nanoUsd }: Amount): boolean =>
     tokens >= (account.limit?.tokens ?? Infinity) || nanoUsd >= Math.round((account.limit?.usd ?? Infinity) * NANO);
-  const exhausted = isReached(usedOf(account));
+  const exhausted = isReached(usedAmount(account));
   const end = windowEnd(account);
   return { ...account, exhausted, resumesAt: exhausted && end !== Infinity && !isReached(ZERO) ? end : null };
 }
@@ -423,11 +423,11 @@ function windowEnd({ limit, window, at }: Account): Millis {
   return at - (at % limit.perMs) + limit.perMs;
 }
 
-function usedOf({ limit, total, window }: Account): Amount {
+function usedAmount({ limit, total, window }: Account): Amount {
   return limit?.perMs === undefined ? total : window;
 }
 
-export function sum(a: Amount, b: Amount): Amount {
+export function addAmounts(a: Amount, b: Amount): Amount {
   return { tokens: a.tokens + b.tokens, nanoUsd: a.nanoUsd + b.nanoUsd };
 }
 

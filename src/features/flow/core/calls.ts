@@ -5,7 +5,7 @@
  *
  * A lane is the set of an agent's items with one ordering key. They run one after the other.
  */
-import { PassingMap, sha256Hex } from '../../../core/kernel/index.ts';
+import { HighChurnMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Item, Items } from './items.ts';
 
 const CALLERS_MAX = 256;
@@ -30,7 +30,7 @@ export class Call {
 export class Calls {
   readonly #items: Items;
   /** By the key of the calling item, then by the position of the call in its step log. */
-  readonly #calls = new PassingMap<string, Map<number, Call>>();
+  readonly #calls = new HighChurnMap<string, Map<number, Call>>();
 
   constructor(items: Items) {
     this.#items = items;
@@ -75,13 +75,13 @@ export class Calls {
    * The value of `ItemRecord.callers` for a call that `caller` makes: the nearest agents and lanes, in any partition, that wait
    * for it.
    */
-  chainOf(caller: Item, laneOf: (item: Item) => string): string[] {
+  callerChain(caller: Item, getLane: (item: Item) => string): string[] {
     const chain = new Set<string>();
     let item: Item | undefined = caller;
     for (; item !== undefined && chain.size < CALLERS_MAX; item = this.#items.get(item.record.caller?.key ?? '')) {
       const { agent, callers = [] } = item.record;
       chain.add(agent);
-      if (laneOf(item) !== item.id) chain.add(laneName(agent, laneOf(item)));
+      if (getLane(item) !== item.id) chain.add(laneName(agent, getLane(item)));
       for (const one of callers) chain.add(one);
     }
     return [...chain].slice(0, CALLERS_MAX);

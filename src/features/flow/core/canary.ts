@@ -7,13 +7,13 @@
  * stores. In stored fields, `edition` is the canary's version id.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { type CanaryVerdict, type Compared, type Counted, judgeCanary, percentileOf } from '../../../core/structures/canary.ts';
-import type { NextEdition } from './plan.ts';
+import { type CanaryVerdict, type CanaryComparison, type FailureCount, judgeCanary, percentileBucket } from '../../../core/structures/canary.ts';
+import type { CanaryPlan } from './plan.ts';
 
 const HALF = 50; // percent: the share grows from its initial value to 50, and then to 100
 /** Allows a wrong verdict in 1 of 100 releases, divided among the tests: 2 versions, 3 rates and 2 shares. */
 const ODDS = 100 * (2 * 3 * 2);
-const LOOK_EVERY = 16; // while nothing fails, the counts are judged once per this many first attempts
+const JUDGE_EVERY = 16; // while nothing fails, the counts are judged once per this many first attempts
 const LATE_ALLOWED = 50_000; // late messages per million, which is what a p95 target allows
 
 /** The outcomes of one version's messages since the share last changed. */
@@ -44,27 +44,27 @@ export interface Release {
   readonly why: string;
 }
 
-export type Decided = 'promoted' | 'rolled-back';
+export type ReleaseDecision = 'promoted' | 'rolled-back';
 
 /**
  * The release after a promotion (the canary gets all messages) or a rollback (it gets none). Returns null if it is already in
  * that state.
  */
-export function decideRelease(release: Release, state: Decided, why: string, now: Millis): Release | null {
+export function decideRelease(release: Release, state: ReleaseDecision, why: string, now: Millis): Release | null {
   return release.state === state ? null : { ...release, state, share: state === 'promoted' ? 100 : 0, why, since: now };
 }
 
-const NONE: Tally = { tried: 0, failed: 0, ended: 0, given_up: 0, late: 0 };
+const EMPTY_TALLY: Tally = { tried: 0, failed: 0, ended: 0, given_up: 0, late: 0 };
 
 /** The outcome of one attempt. `ms` is its duration, or null if it failed. */
-export interface Judged {
+export interface AttemptOutcome {
   readonly isFirst: boolean;
   readonly isLast: boolean;
   readonly ms: number | null;
 }
 
 export class Canary {
-  readonly #plan: NextEdition;
+  readonly #plan: CanaryPlan;
   readonly #slo: number | null;
   readonly #isPartial: boolean;
   #release: Release;
@@ -73,15 +73,15 @@ export class Canary {
    * `stored` is the stored release, which is continued if it is for this version. With `isPartial` the canary counts only one
    * partition of a cluster, so it never widens its share by itself.
    */
-  constructor(plan: NextEdition, slo: number | null, kept: Release | null, now: Millis, isPartial: boolean) {
+  constructor(plan: CanaryPlan, slo: number | null, stored: Release | null, now: Millis, isPartial: boolean) {
     this.#isPartial = isPartial;
     this.#plan = plan;
     this.#slo = slo;
     const { edition, share } = plan;
-    const isSame = kept?.edition === edition && (kept.state !== 'trying' || kept.asked === share);
+    const isSame = stored?.edition === edition && (stored.state !== 'trying' || stored.asked === share);
     this.#release = isSame
-      ? kept
-      : { edition, state: 'trying', share, asked: share, since: now, now: NONE, next: NONE, why: 'new' };
+      ? stored
+      : { edition, state: 'trying', share, asked: share, since: now, now: EMPTY_TALLY, next: EMPTY_TALLY, why: 'new' };
   }
 
   get release(): Release {
@@ -94,19 +94,19 @@ export class Canary {
   }
 
   /** The canary's version id if it receives the messages with this ordering key, or null for the stable version. */
-  editionOf(key: string): string | null {
+  versionForKey(key: string): string | null {
     const { edition, share } = this.#release;
-    return percentileOf(`${edition} ${key}`) < share ? edition : null;
+    return percentileBucket(`${edition} ${key}`) < share ? edition : null;
   }
 
   /**
    * Counts one attempt of the canary, or of the stable version if `edition` is null. Returns the changed release if that led to a
    * decision, and otherwise null.
    */
-  note(edition: string | null, { isFirst, isLast, ms }: Judged, now: Millis): Release | null {
+  recordAttempt(version: string | null, { isFirst, isLast, ms }: AttemptOutcome, now: Millis): Release | null {
     const release = this.#release;
-    if (release.state !== 'trying' || (edition !== null && edition !== release.edition)) return null;
-    const side = edition === null ? 'now' : 'next';
+    if (release.state !== 'trying' || (version !== null && version !== release.edition)) return null;
+    const side = version === null ? 'now' : 'next';
     const one = release[side];
     const [failed, late] = [Number(ms === null), Number(isFirst && ms !== null && this.#slo !== null && ms > this.#slo)];
     const tally: Tally = {
@@ -118,11 +118,11 @@ export class Canary {
     };
     this.#release = { ...release, [side]: tally };
     const isFault = side === 'next' && failed + late > 0;
-    return isFault || tally.tried % LOOK_EVERY === 0 ? this.#judge(now) : null;
+    return isFault || tally.tried % JUDGE_EVERY === 0 ? this.#judge(now) : null;
   }
 
   /** Promotes or rolls back, regardless of the counts. Returns null if the release is already in that state. */
-  decide(state: Decided, why: string, now: Millis): Release | null {
+  decide(state: ReleaseDecision, why: string, now: Millis): Release | null {
     const decided = decideRelease(this.#release, state, why, now);
     if (decided !== null) this.#release = decided;
     return decided;
@@ -130,10 +130,10 @@ export class Canary {
 
   #judge(now: Millis): Release | null {
     const { share } = this.#release;
-    const then = share < HALF ? HALF : 100;
-    const things = comparisons(this.#release);
-    const verdicts = things.map(([, one]) => judgeCanary(one, then, { odds: ODDS, costMax: this.#plan.costMax }));
-    const worse = things[verdicts.indexOf('worse')];
+    const nextShare = share < HALF ? HALF : 100;
+    const compared = comparisons(this.#release);
+    const verdicts = compared.map(([, one]) => judgeCanary(one, nextShare, { odds: ODDS, costMax: this.#plan.costMax }));
+    const worse = compared[verdicts.indexOf('worse')];
     if (worse !== undefined) {
       const [what, { now: before, next }] = worse;
       const text = `${what}: ${next.bad} of ${next.of}, against ${before.bad} of ${before.of} for the stable version`;
@@ -151,7 +151,7 @@ export class Canary {
     const decided: Release = { ...this.#release, share: HALF, why, since: now };
     // Each share is judged on its own counts. Otherwise a bad hour would count against the version that had more of the traffic
     // then.
-    this.#release = { ...decided, now: NONE, next: NONE };
+    this.#release = { ...decided, now: EMPTY_TALLY, next: EMPTY_TALLY };
     return decided;
   }
 }
@@ -164,12 +164,12 @@ const BY_PARTITIONS = 'the other partitions';
  * counts at one share are worse.
  */
 export function fleetVerdict(
-  { costMax }: NextEdition,
+  { costMax }: CanaryPlan,
   releases: readonly (Release | null)[],
-): { to: Decided; by: string } | null {
+): { to: ReleaseDecision; by: string } | null {
   const [first, known] = [releases[0], releases.filter((one) => one !== null)];
   const by = /^decided by (.*)$/s.exec(first?.why ?? '')?.[1] ?? BY_PARTITIONS;
-  if (by !== BY_PARTITIONS) return { to: first!.state as Decided, by };
+  if (by !== BY_PARTITIONS) return { to: first!.state as ReleaseDecision, by };
   const trying = known.filter(({ state }) => state === 'trying');
   const isWorse = (share: number): boolean =>
     judgeSum(
@@ -186,7 +186,7 @@ export function fleetVerdict(
  * partition.
  */
 export function fleetStep(
-  { costMax }: NextEdition,
+  { costMax }: CanaryPlan,
   releases: readonly (Release | null)[],
 ): { share: number; why: string } | null {
   const known = releases.filter((one) => one !== null);
@@ -211,8 +211,8 @@ export function sumTallies(tallies: readonly Tally[]): Tally {
   return { tried: sum('tried'), failed: sum('failed'), ended: sum('ended'), given_up: sum('given_up'), late: sum('late') };
 }
 
-function comparisons({ now, next }: Pick<Release, 'now' | 'next'>): readonly (readonly [string, Compared])[] {
-  const compared = (count: (one: Tally) => Counted, allowed = 0): Compared => ({ now: count(now), next: count(next), allowed });
+function comparisons({ now, next }: Pick<Release, 'now' | 'next'>): readonly (readonly [string, CanaryComparison])[] {
+  const compared = (count: (one: Tally) => FailureCount, allowed = 0): CanaryComparison => ({ now: count(now), next: count(next), allowed });
   return [
     ['first attempts failed', compared(({ tried, failed }) => ({ of: tried, bad: failed }))],
     ['messages failed permanently', compared(({ ended, given_up }) => ({ of: ended, bad: given_up }))],

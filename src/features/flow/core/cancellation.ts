@@ -7,7 +7,7 @@ import type { Id } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context } from '../../../core/ports/index.ts';
 import type { Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
-import { progressOf } from './retained.ts';
+import { pickProgress } from './retained.ts';
 import type { Ending } from './steps.ts';
 
 /** The table of the agents whose handlers have ever called `onAbort`. */
@@ -58,7 +58,7 @@ export class Cancellation {
       if (record.cancelled === true) continue;
       count += 1;
       if (record.caller !== undefined) record.owner = record.caller.key;
-      this.resume(item);
+      this.markCancelled(item);
       for (const callee of work.leaveCalls(item, undefined, out)) items.push(callee);
       work.waits.clear(item, context.now, out);
       work.items.save(item);
@@ -73,13 +73,13 @@ export class Cancellation {
       }
       // Report the cancellation at once, unless compensations will run or another partition waits. Those get it when the item has
       // stopped.
-      if (!this.compensates(record.agent) && record.origin === undefined) work.passOn(item, cancelled(item), context, out);
+      if (!this.compensates(record.agent) && record.origin === undefined) work.reportEnding(item, cancelledEnding(item), context, out);
     }
     return count;
   }
 
   /** Marks an item as cancelled. Also called when a cancelled item is loaded or retried. */
-  resume(item: Item): void {
+  markCancelled(item: Item): void {
     const { owner } = item.record;
     item.record.cancelled = true;
     if (owner !== undefined) this.#stopping.set(owner, (this.#stopping.get(owner) ?? new Set<Item>()).add(item));
@@ -109,11 +109,11 @@ export class Cancellation {
     if (isOwned && isHere && outcome?.value === true) recovery.restart(item, context.nextId(), out);
     const keepsLog = isOwned && isHere;
     if (keepsLog) {
-      const { compensating: _, ...progress } = progressOf(record);
+      const { compensating: _, ...progress } = pickProgress(record);
       recovery.retain(item, { progress }, out);
     } else if (isOwned && outcome?.value !== undefined) recovery.retain(item, { ending: outcome }, out);
     work.remove(item, keepsLog, context.now, out);
-    work.passOn(item, cancelled(item), context, out);
+    work.reportEnding(item, cancelledEnding(item), context, out);
   }
 
   /** Call when an item is removed. Wakes its caller if that was waiting for its cancelled callees to stop. */
@@ -141,6 +141,6 @@ export class Cancellation {
   }
 }
 
-function cancelled({ id, record }: Item): Ending {
+function cancelledEnding({ id, record }: Item): Ending {
   return { error: { kind: 'cancelled', message: `message ${id} (${record.type}) was cancelled` } };
 }

@@ -43,18 +43,18 @@ export class Delays {
 
   /** Clears the delay of an item that is due or is being removed. */
   release(item: Item): void {
-    if (item.record.delayed!.since !== undefined && this.#debounced.get(this.#laneOf(item)) === item)
-      this.#debounced.delete(this.#laneOf(item));
+    if (item.record.delayed!.since !== undefined && this.#debounced.get(this.#debounceKey(item)) === item)
+      this.#debounced.delete(this.#debounceKey(item));
     item.record.delayed = undefined;
-    this.#work.lineOf(item).countDelayed(-1);
+    this.#work.queueFor(item).countDelayed(-1);
   }
 
   #debounce(item: Item, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
-    const { debounce } = work.lineOf(item).agent;
+    const { debounce } = work.queueFor(item).agent;
     if (debounce === undefined) return void work.enqueue(item, now);
-    const earlier = this.#debounced.get(this.#laneOf(item));
+    const earlier = this.#debounced.get(this.#debounceKey(item));
     const since = earlier?.record.delayed!.since ?? now;
     if (earlier !== undefined) {
       out.audit({ kind: 'decision', body: { message: earlier.id, cancelled: 1, by: `debounce, for message ${item.id}` } });
@@ -67,12 +67,12 @@ export class Delays {
   #hold(item: Item, until: Millis, out: Effects): void {
     item.record.from = until;
     item.message = null;
-    if (item.record.delayed!.since !== undefined) this.#debounced.set(this.#laneOf(item), item);
-    this.#work.lineOf(item).countDelayed(1);
+    if (item.record.delayed!.since !== undefined) this.#debounced.set(this.#debounceKey(item), item);
+    this.#work.queueFor(item).countDelayed(1);
     out.timer(item.key, until);
   }
 
-  #laneOf(item: Item): string {
-    return `${item.record.agent}/${this.#work.laneOf(item)}`;
+  #debounceKey(item: Item): string {
+    return `${item.record.agent}/${this.#work.laneFor(item)}`;
   }
 }

@@ -9,7 +9,7 @@ import type { Effects } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { Canary, type Release } from './canary.ts';
 import type { Item } from './items.ts';
-import type { Line } from './line.ts';
+import type { AgentQueue } from './line.ts';
 
 export const RELEASE_TABLE = 'release';
 
@@ -26,14 +26,14 @@ export const AdvanceIntent: Contract<Advance> = defineContract(
   Type.Object({ agent: Type.String(), edition: Type.String(), from: Type.Integer(), why: Type.String() }),
 );
 
-export class Editions {
-  readonly #lines: ReadonlyMap<string, Line>;
+export class CanaryReleases {
+  readonly #queues: ReadonlyMap<string, AgentQueue>;
   readonly #canaries = new Map<string, Canary>();
   readonly #isPartition: boolean;
 
-  constructor(lines: ReadonlyMap<string, Line>, isPartition: boolean) {
+  constructor(queues: ReadonlyMap<string, AgentQueue>, isPartition: boolean) {
     this.#isPartition = isPartition;
-    this.#lines = lines;
+    this.#queues = queues;
   }
 
   get releases(): ReadonlyMap<string, Release> {
@@ -41,7 +41,7 @@ export class Editions {
   }
 
   load(releases: ReadonlyMap<string, Release>, now: Millis, out: Effects): void {
-    for (const { agent } of this.#lines.values()) {
+    for (const { agent } of this.#queues.values()) {
       if (agent.next === undefined) continue;
       const canary = new Canary(agent.next, agent.slo ?? null, releases.get(agent.name) ?? null, now, this.#isPartition);
       this.#canaries.set(agent.name, canary);
@@ -59,7 +59,7 @@ export class Editions {
   choose({ record }: Item, routingKey: string): string | undefined {
     const canary = record.returned === undefined ? this.#canaries.get(record.agent) : undefined;
     if (canary === undefined) return undefined;
-    if (record.log === undefined) return canary.editionOf(routingKey) ?? undefined;
+    if (record.log === undefined) return canary.versionForKey(routingKey) ?? undefined;
     return record.edition !== undefined && canary.release.state !== 'rolled-back' ? canary.release.edition : undefined;
   }
 
@@ -81,9 +81,9 @@ export class Editions {
     const canary = this.#canaries.get(agent);
     if (canary === undefined || returned !== undefined) return;
     const before = canary.release;
-    const decided = canary.note(edition, { isFirst: item.failures === 0, isLast, ms }, now);
+    const decided = canary.recordAttempt(edition, { isFirst: item.failures === 0, isLast, ms }, now);
     if (canary.release !== before) out.put(RELEASE_TABLE, agent, canary.release as unknown as Json);
-    if (decided !== null) this.#decided(agent, decided, now, out);
+    if (decided !== null) this.#recordDecision(agent, decided, now, out);
   }
 
   /** Applies an operator's promotion or rollback, and replies to the sender. */
@@ -94,7 +94,7 @@ export class Editions {
     const decided = canary.decide(to, `decided by ${by}`, now);
     if (decided !== null) {
       out.put(RELEASE_TABLE, agent, canary.release as unknown as Json);
-      this.#decided(agent, decided, now, out);
+      this.#recordDecision(agent, decided, now, out);
     }
     return out.answer({ share: canary.release.share });
   }
@@ -104,11 +104,11 @@ export class Editions {
     const decided = canary?.release.edition === edition ? canary.advance(from, why, now) : null;
     if (decided === null) return;
     out.put(RELEASE_TABLE, agent, canary!.release as unknown as Json);
-    this.#decided(agent, decided, now, out);
+    this.#recordDecision(agent, decided, now, out);
   }
 
-  #decided(agent: string, release: Release, now: Millis, out: Effects): void {
-    this.#lines.get(agent)!.changeHands(now);
+  #recordDecision(agent: string, release: Release, now: Millis, out: Effects): void {
+    this.#queues.get(agent)!.onVersionChange(now);
     out.audit({ kind: 'decision', body: { agent, release: release as unknown as Json } });
     if (release.state === 'rolled-back') out.measure(`skein_flow_rolled_back_total{class="${agent}"}`, 1);
   }

@@ -11,7 +11,7 @@ import type { ErasureRequest } from './erasure-request.ts';
 import { ITEM_TABLE } from './items.ts';
 import { RETAINED_TABLE } from './retained.ts';
 import { PARTS_MAX, STATE_TABLE, stateKey, stateOwner } from './state.ts';
-import { hashOfOwner, USER_TABLE, writersPrefix } from './user-index.ts';
+import { hashStateOwner, USER_TABLE, writersPrefix } from './user-index.ts';
 import { SIGNAL_TABLE } from './waits.ts';
 import type { Workload } from './workload.ts';
 
@@ -42,7 +42,7 @@ export class Erasure {
     for (const owner of states) {
       const key = ERASURE_READ + (this.#reads += 1);
       this.#states.set(key, { owner, user });
-      out.read(key, { table: USER_TABLE, prefix: writersPrefix(hashOfOwner(owner)), limit: 2 });
+      out.read(key, { table: USER_TABLE, prefix: writersPrefix(hashStateOwner(owner)), limit: 2 });
     }
     if (mark !== undefined) out.put(USER_TABLE, mark, true);
     if (entry !== undefined) out.audit(entry);
@@ -76,8 +76,8 @@ export class Erasure {
 
   #isInUse(owner: string): boolean {
     const agent = owner.slice(0, owner.indexOf('/'));
-    const [line, lane] = [this.#work.lines.get(agent), owner.slice(agent.length + 1)];
-    if (!lane.startsWith('#')) return line?.first(lane) !== undefined;
-    return line?.lanes().some((one) => stateOwner(agent, one).owner === owner) === true;
+    const [queue, lane] = [this.#work.lines.get(agent), owner.slice(agent.length + 1)];
+    if (!lane.startsWith('#')) return queue?.first(lane) !== undefined;
+    return queue?.lanes().some((one) => stateOwner(agent, one).owner === owner) === true;
   }
 }

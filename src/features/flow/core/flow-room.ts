@@ -10,16 +10,16 @@ import { flow, host } from '../../../core/contracts/index.ts';
 import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type {
   ColdEffects,
-  ColdRoom,
-  ColdRoomInput,
+  ColdActor,
+  ColdActorInput,
   Context,
   LocalInput,
   RecordsInput,
   StoredRecord,
 } from '../../../core/ports/index.ts';
 import { unpackTrace } from '../../../core/ports/index.ts';
-import { type Contract, deedOf, type Envelope } from '../../../core/protocol/index.ts';
-import { personOf } from './person.ts';
+import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
+import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
 import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
 import { Arrivals } from './arrivals.ts';
@@ -30,27 +30,27 @@ import { COMPENSATING_TABLE } from './cancellation.ts';
 import { type Advance, AdvanceIntent, RELEASE_TABLE } from './editions.ts';
 import { Erasure, ERASURE_READ } from './erasure.ts';
 import { EVENT_TABLE } from './events.ts';
-import { optionsIn } from './input-options.ts';
-import { type Item, ITEM_TABLE, messageFrom, PAYLOAD_TABLE } from './items.ts';
+import { decodeInputOptions } from './input-options.ts';
+import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
-import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ROOM, misfits } from './plan.ts';
-import { Rate, RATE_TABLE } from './rate.ts';
-import { receiptOf } from './receipt.ts';
+import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
+import { RateLimiter, RATE_TABLE } from './rate.ts';
+import { makeReceipt } from './receipt.ts';
 import { RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
 import type { FlowMessage } from './speech.ts';
 import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
-import { type FlowStatus, type Outline, outlineOf, placesLeft, statusOf } from './status.ts';
+import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus } from './status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
-import { link, USER_TABLE } from './user-index.ts';
+import { linkToUser, USER_TABLE } from './user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
-import { type FlowRoomOptions, Workload } from './workload.ts';
-import { userIn, userOf, withUser } from './users.ts';
+import { type FlowActorOptions, Workload } from './workload.ts';
+import { userFromSession, pickUser, withUser } from './users.ts';
 
 /** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
 const STOPPED_TABLE = 'stopped';
@@ -107,23 +107,23 @@ type FlowAnswer =
   | boolean
   | null;
 
-export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
-  readonly name: string = FLOW_ROOM;
+export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
+  readonly name: string = FLOW_ACTOR;
   readonly recordVersion = 3;
   readonly startsWork = true;
   readonly contracts: readonly Contract[];
   readonly coldTables: readonly string[] = COLD_TABLES;
-  readonly #options: FlowRoomOptions;
+  readonly #options: FlowActorOptions;
   readonly #outline: Outline;
   readonly #work: Workload;
   readonly #runs: Runs;
   readonly #erasure: Erasure;
 
-  constructor(options: FlowRoomOptions) {
-    const problems = misfits(options);
+  constructor(options: FlowActorOptions) {
+    const problems = findPlanProblems(options);
     assert(problems.length === 0, `invalid flow: ${problems.join('; ')}`);
     this.#options = options;
-    this.#outline = outlineOf(options.title ?? options.address, options, options.slo ?? null);
+    this.#outline = buildOutline(options.title ?? options.address, options, options.slo ?? null);
     this.#work = new Workload(options);
     this.#runs = new Runs(this.#work);
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
@@ -161,11 +161,11 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       else if (table === WANT_TABLE) work.partition!.spans.loadWant(value);
       else if (table === 'memory') runs.states.migrate(key, value, out);
       else if (table === 'said') work.archive.migrate(key, value, out);
-    out.put('outline', FLOW_ROOM, this.#outline as unknown as Json);
-    if (wasClosed) out.put(STOPPED_TABLE, FLOW_ROOM, null);
-    for (const [name, line] of work.lines)
-      if (line.agent.rateLimit !== undefined && work.partition === undefined)
-        line.rate = new Rate(line.agent.rateLimit, now, rates.get(name));
+    out.put('outline', FLOW_ACTOR, this.#outline as unknown as Json);
+    if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
+    for (const [name, queue] of work.lines)
+      if (queue.agent.rateLimit !== undefined && work.partition === undefined)
+        queue.rate = new RateLimiter(queue.agent.rateLimit, now, rates.get(name));
     runs.editions.load(releases, now, out);
     runs.budgets.loaded(now, out);
     runs.inherit(
@@ -178,7 +178,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     out.timer(EXPIRY, now); // this timer is also the actor's first input, which starts the handlers
   }
 
-  handle(input: ColdRoomInput | LocalInput, context: Context, out: ColdEffects): void {
+  handle(input: ColdActorInput | LocalInput, context: Context, out: ColdEffects): void {
     this.#work.waits.followClock(context.now, out);
     if (input.kind === 'message') this.#receive(input.envelope, context, out);
     else if (input.kind === 'local') for (const report of input.requests) this.#report(report as Report, context, out);
@@ -198,12 +198,12 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       case 'capacity':
         if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
         return Math.min(
-          ...[...lines.values()].map(({ size, suspended, agent }) => placesLeft(size - suspended, agent.waitingMax)),
+          ...[...lines.values()].map(({ size, suspended, agent }) => inputCapacity(size - suspended, agent.waitingMax)),
         );
       case 'running':
         return this.#runs.count;
       case 'reservation':
-        return this.#runs.budgets.reservationOf(question.key);
+        return this.#runs.budgets.firstReservation(question.key);
       case 'pending':
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
       case 'signals':
@@ -219,7 +219,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       case 'streams':
         return partition!.streams.totals;
       case 'status':
-        return statusOf(this.#outline, {
+        return buildFlowStatus(this.#outline, {
           queues: lines,
           counts: counters.counts,
           releases: this.#runs.editions.releases,
@@ -246,8 +246,8 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   #flushPartition(now: Millis, out: ColdEffects): void {
     const { partition, items, waits, lines, recovery } = this.#work;
     if (partition === undefined) return;
-    const hasLetter = (id: string): boolean => recovery.retained.hasLetterFor(id);
-    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasLetter, out))
+    const hasDeadLetter = (id: string): boolean => recovery.retained.hasDeadLetterFor(id);
+    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out))
       if (heir === undefined) waits.expire(id, now, out);
       else
         for (const { name, data } of waits.takeAll(id, out))
@@ -275,16 +275,16 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
     const [work, { key, records }] = [this.#work, input];
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
-    if (key === EXPIRY) return work.archive.swept(records, context.now, out);
+    if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out);
     const item = work.items.get(key);
     if (item === undefined) return; // cancelled meanwhile
     assert(records.length === 1, `the message of ${key} is missing from the store`);
-    item.message = messageFrom(records[0]!.value);
+    item.message = decodeMessageRecord(records[0]!.value);
     const { refusal, unsent, running } = item.record;
     if (unsent === true) work.delegate(item, out);
-    else if (refusal !== undefined) work.recovery.giveUp(item, refusal, context, out);
+    else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
     // Otherwise the item has lost its slot meanwhile.
-    else if (!running && work.lineOf(item).isRunning(key)) this.#runs.start(item, context, out);
+    else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
@@ -293,7 +293,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
     if (type === flow.LookIntent.type)
       return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
     if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
-    if (!COMMAND_TYPES.has(type)) return this.#take(envelope, context, out);
+    if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);
     if (source === this.#options.address) return this.#command(envelope, context, out);
     const action = type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
     return out.answer({ refused: `${source} may not ${action}: that requires access to the host's state directory` });
@@ -302,7 +302,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   #command(envelope: Envelope, context: Context, out: ColdEffects): void {
     const { type, data } = envelope;
     const work = this.#work;
-    const by = personOf(envelope, this.#options.address);
+    const by = sendingPerson(envelope, this.#options.address);
     if (type === flow.ReportIntent.type) {
       // Only the journals of earlier releases contain this message.
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
@@ -316,7 +316,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       const outcome = this.#signal(id, name, value as Json, out);
       if (outcome === 'taken')
         out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
-      out.answer(envelope.idempotencyKey === envelope.id ? outcome : receiptOf(outcome, name, value as Json));
+      out.answer(envelope.idempotencyKey === envelope.id ? outcome : makeReceipt(outcome, name, value as Json));
     } else if (type === flow.CancelIntent.type) {
       out.answer(work.cancellation.cancelInput((data as flow.Cancel).id as Id, context, out, by));
     } else if (type === flow.TransferIntent.type) {
@@ -329,7 +329,7 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       this.#runs.editions.advance(data as Advance, context.now, out);
     } else if (type === flow.StopIntent.type) {
       this.#runs.isStopped = true;
-      if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ROOM, true);
+      if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ACTOR, true);
     } else this.#runs.editions.decide(data as flow.Decide, context.now, out);
   }
 
@@ -349,17 +349,17 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
   }
 
   /** Accepts a message: an input, a gated message that has passed the policy gate, or a retried dead letter. */
-  #take(envelope: Envelope, context: Context, out: ColdEffects): void {
+  #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { address, takes, namesSenders } = this.#options;
     const { id, time, correlation, causation, approvals, subject } = envelope;
     const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
     const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
-    const isOwn = envelope.source.startsWith(`${address}/${FLOW_ROOM}`);
+    const isOwn = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
     const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
     // Index the message under its user now, because the journal keeps an input even if it is rejected below.
     const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
-    if (user !== undefined && !isOwn) link(user, 'message', id, out);
+    if (user !== undefined && !isOwn) linkToUser(user, 'message', id, out);
     // A gated message must arrive under its own contract, not wrapped. Messages between agents are not accepted from outside.
     if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
       return out.answer({
@@ -367,37 +367,37 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
       });
     if (isWrapped && !contract!.check(data))
       return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
-    const options = envelope.source === address ? optionsIn(subject) : undefined;
+    const options = envelope.source === address ? decodeInputOptions(subject) : undefined;
     const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
     const offerers = work.offerers.get(type);
     if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
     const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
-    const digest = isOwn ? null : digestOfKey(contract!, envelope);
+    const digest = isOwn ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
     // The chosen id belongs to a message of another contract. Reply with a checksum that cannot match, so that the sender sees a
     // conflict.
-    if (options?.name !== undefined && work.items.ofMessage(id).length > 0) return out.answer(`${id} -`);
-    if (!isOwn) work.follow(correlation, context.now);
-    const person = personOf(envelope, address);
+    if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
+    if (!isOwn) work.trackInput(correlation, context.now);
+    const person = sendingPerson(envelope, address);
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
-    const from = envelope.source === `${address}/${FLOW_ROOM}` && work.lines.has(subject) ? subject : undefined;
-    const [, only] = envelope.audience.split(`/${FLOW_ROOM}/`);
+    const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
+    const [, only] = envelope.audience.split(`/${FLOW_ACTOR}/`);
     const sender = options?.from ?? (only === undefined && namesSenders === true ? from : undefined);
-    const source = sender === undefined ? envelope.source : work.sourceOf(sender);
-    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn ? userIn(envelope) : userOf(options ?? {})) };
+    const source = sender === undefined ? envelope.source : work.agentAddress(sender);
+    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn ? userFromSession(envelope) : pickUser(options ?? {})) };
     const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
     if (only === undefined) {
-      const receipt = digest === null ? id : receiptOf(id, type, data as Json);
+      const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
       if (!isOwn) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
       const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
       return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey, options }, context, out);
     }
     if (work.lines.has(only))
-      return work.recovery.retry(only, message, resultIdOf(envelope), host.retriedFrom(envelope), context, out);
-    work.recovery.bury(
+      return work.recovery.retry(only, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
+    work.recovery.storeDeadLetter(
       only,
       message,
       { reason: 'not-found', detail: `this flow no longer has an agent ${only}` },
@@ -409,15 +409,15 @@ export class FlowRoom implements ColdRoom<FlowQuestion, FlowAnswer> {
 }
 
 /** A short hash of the input's idempotency key, or null if it has none. */
-function digestOfKey(contract: Contract, envelope: Envelope): string | null {
-  return envelope.idempotencyKey === envelope.id ? null : sha256Hex(deedOf(contract, envelope)).slice(0, 24);
+function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | null {
+  return envelope.idempotencyKey === envelope.id ? null : sha256Hex(messageIdentityKey(contract, envelope)).slice(0, 24);
 }
 
 /**
  * The id under which the result of a retried dead letter is stored. A dead letter of an input has it at the end of its
  * idempotency key.
  */
-function resultIdOf({ idempotencyKey }: Envelope): Id | undefined {
+function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
   const id = idempotencyKey.split(' ')[2];
   return id !== undefined && isId(id) ? id : undefined;
 }

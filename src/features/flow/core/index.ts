@@ -17,7 +17,7 @@ export {
   decisionEntry,
   findUndecidable,
 } from './approvals.ts';
-export { OUTPUT_TABLE, outputKey, type OutputRange, RESULT_TABLE, type ResultRecord, type SaidOutside } from './archive.ts';
+export { OUTPUT_TABLE, outputKey, type OutputRange, RESULT_TABLE, type ResultRecord, type NumberedOutput } from './archive.ts';
 export {
   type Charge,
   ChargeIntent,
@@ -33,42 +33,42 @@ export {
   type SharedBudgets,
   coversReservations,
   findInvalidReserve,
-  hasRoom,
+  canAfford,
   totalBudget,
 } from './budgets.ts';
 export type { BreakerStatus } from './breaker.ts';
-export { messageIdIn, RETAINED_TABLE, type Retained } from './retained.ts';
-export { type Ended, type Logged, StepLog } from './step-log.ts';
-export { type Decided, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies, type Tally } from './canary.ts';
+export { itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
+export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
+export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies, type Tally } from './canary.ts';
 export { type Advance, AdvanceIntent } from './editions.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
-export { type FlowQuestion, FlowRoom } from './flow-room.ts';
-export { ITEM_TABLE, type ItemRecord, messageFrom, PAYLOAD_TABLE } from './items.ts';
+export { type FlowQuestion, FlowActor } from './flow-room.ts';
+export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 export {
   MESH_AGENT,
   MESH_TYPE,
   BROKER_AGENT,
   CALL_AGENT,
   receivedTypes,
-  FLOW_ROOM,
+  FLOW_ACTOR,
   type BreakerOptions,
   type Debounce,
   type KeyLimit,
   type FlowAgent,
   type FlowPlan,
   isSystemAgent,
-  misfits,
-  type NextEdition,
+  findPlanProblems,
+  type CanaryPlan,
   WHOLE,
   findAmbiguity,
-  offerersOf,
+  offerersByType,
   ADDRESSED_PREFIX,
 } from './plan.ts';
-export { destinationOf, labelOf, type Layout, orderingKeyOf, OUTPUT_PARTITION, ownerOf, placedWith, spread } from './layout.ts';
+export { destinationPartition, readLabel, type Layout, readOrderingKey, OUTPUT_PARTITION, owningPartition, placementAgent, hashToPartition } from './layout.ts';
 export type { SharedLimits } from './line.ts';
 export type { PartitionOptions } from './partition.ts';
-export { burstOf, RATE_TABLE, type RateLimit } from './rate.ts';
-export { allowanceOf, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
+export { burstSize, RATE_TABLE, type RateLimit } from './rate.ts';
+export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
 export { KEY_RATE_TABLE } from './key-limits.ts';
 export {
   type Histogram,
@@ -87,13 +87,13 @@ export {
   findUndeclared,
   type FlowMessage,
   type RunOutcome,
-  type Said,
+  type Completed,
   type Suspended,
 } from './speech.ts';
 export { isKeyedByUser } from './erasure.ts';
 export type { ErasureRequest } from './erasure-request.ts';
-export { hashOfOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
-export { userIn, userSession, withUser } from './users.ts';
+export { hashStateOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
+export { userFromSession, userSession, withUser } from './users.ts';
 export { PARTS_MAX, STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';
 export {
@@ -102,7 +102,7 @@ export {
   errorInfo,
   type Failure,
   isNumbered,
-  operationOf,
+  operationIdentity,
   type RepeatedCall,
   type Ending,
   type Operation,
@@ -117,12 +117,12 @@ export {
   type StoredError,
   type StreamWrite,
 } from './steps.ts';
-export type { FlowRoomOptions } from './workload.ts';
-export { CALLBACK_PREFIX, type MessageWait, namesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
-export { answerIn, isReceiptForOther, receiptOf } from './receipt.ts';
+export type { FlowActorOptions } from './workload.ts';
+export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
+export { receiptAnswer, isReceiptForOther, makeReceipt } from './receipt.ts';
 export type { SignalState } from './steps.ts';
-export { sessionOf } from './person.ts';
-export { type Attributes, type InputOptions, subjectWith } from './input-options.ts';
+export { personSession } from './person.ts';
+export { type Attributes, type InputOptions, encodeInputOptions } from './input-options.ts';
 export type { OpenPart } from './open-parts.ts';
 export {
   ATTRIBUTE_TABLE,

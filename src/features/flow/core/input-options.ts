@@ -24,10 +24,10 @@ export interface InputOptions {
 /** The options travel in the envelope's subject, so that they are committed with the message and share its idempotency key. */
 const PREFIX = 'with:';
 
-export function subjectWith(options: InputOptions): string {
+export function encodeInputOptions(options: InputOptions): string {
   return PREFIX + JSON.stringify(options);
 }
 
-export function optionsIn(subject: string): InputOptions | undefined {
+export function decodeInputOptions(subject: string): InputOptions | undefined {
   return subject.startsWith(PREFIX) ? (JSON.parse(subject.slice(PREFIX.length)) as InputOptions) : undefined;
 }

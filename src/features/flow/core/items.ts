@@ -5,12 +5,12 @@
  * A run is one call of the handler. An attempt spans several runs if the handler is suspended in between. In a cluster, a
  * stand-in is a local item that waits for the result of an item in another partition.
  */
-import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
-import { type Effects, NO_TRACE, type TraceContext, traceOf, type Tried, unpackTrace } from '../../../core/ports/index.ts';
-import { blobOf, type Contract, type Refusal } from '../../../core/protocol/index.ts';
+import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
+import { type Effects, NO_TRACE, type TraceContext, pickTraceContext, type FailedAttempt, unpackTrace } from '../../../core/ports/index.ts';
+import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
-import { orderingKeyOf } from './layout.ts';
+import { readOrderingKey } from './layout.ts';
 import type { FlowMessage } from './speech.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 
@@ -18,7 +18,7 @@ export const ITEM_TABLE = 'item';
 export const PAYLOAD_TABLE = 'payload';
 
 const TEXT_CHARS_MAX = 100_000; // JSON escaping at most doubles this, which still fits into a record
-const NO_TRIES: readonly Tried[] = [];
+const NO_TRIES: readonly FailedAttempt[] = [];
 
 /** The call that waits for an item's result: the key of the calling item, and the call's position `at` in its step log. */
 export interface Caller {
@@ -69,7 +69,7 @@ export class ItemRecord {
   running = false;
   /** While the item runs, the start of the run. Otherwise the earliest time of the next attempt. */
   from: Millis = 0;
-  tries: readonly Tried[] = NO_TRIES;
+  tries: readonly FailedAttempt[] = NO_TRIES;
   /** The number of failed attempts that are no longer listed in `tries`. */
   unlisted: number | undefined = undefined;
   /** The canary version of the last attempt. */
@@ -194,7 +194,7 @@ export class Item {
 
   /** The trace context for what it emits and calls, and for its log entries. */
   get trace(): TraceContext {
-    return this.record.trace === undefined ? traceOf(this.message ?? NO_TRACE) : unpackTrace(this.record.trace);
+    return this.record.trace === undefined ? pickTraceContext(this.message ?? NO_TRACE) : unpackTrace(this.record.trace);
   }
 
   takeStaged(at: number): Json[] {
@@ -206,9 +206,9 @@ export class Item {
 
 export class Items {
   readonly #agents: readonly string[];
-  readonly #byKey = new PassingMap<string, Item>();
-  readonly #byCorrelation = new PassingMap<Id, Item | Set<Item>>();
-  readonly #byInputKey = new PassingMap<string, Item>();
+  readonly #byKey = new HighChurnMap<string, Item>();
+  readonly #byCorrelation = new HighChurnMap<Id, Item | Set<Item>>();
+  readonly #byInputKey = new HighChurnMap<string, Item>();
   readonly #changed = new Set<Item>();
   #order = 0;
 
@@ -225,14 +225,14 @@ export class Items {
   }
 
   /** The items of one message: one for each agent that has not finished it. */
-  ofMessage(id: string): Item[] {
+  forMessage(id: string): Item[] {
     return this.#agents.flatMap((agent) => this.#byKey.get(`${agent}/${id}`) ?? []);
   }
 
   /** The items of a message, or of everything that it caused if it is an input. The oldest come first. */
   causedBy(id: string): Iterable<Item> {
     const found = this.#byCorrelation.get(id as Id);
-    return found === undefined ? this.ofMessage(id) : found instanceof Item ? [found] : found;
+    return found === undefined ? this.forMessage(id) : found instanceof Item ? [found] : found;
   }
 
   /** An open item of the input with this digest of an idempotency key. */
@@ -242,7 +242,7 @@ export class Items {
 
   setInputKey(item: Item, inputKey: string | undefined): void {
     item.record.inputKey = inputKey;
-    if (inputKey !== undefined) this.#byInputKey.set(digestIn(inputKey), item);
+    if (inputKey !== undefined) this.#byInputKey.set(inputKeyDigest(inputKey), item);
   }
 
   hasCausedBy(id: string): boolean {
@@ -253,11 +253,11 @@ export class Items {
    * Loads a stored item, and migrates one of record version 1, which contained its message. `findContract` may throw for a type
    * that the flow no longer has.
    */
-  load(key: string, value: Json, contractOf: (agent: string, type: string) => Contract, out: Effects): Item {
+  load(key: string, value: Json, findContract: (agent: string, type: string) => Contract, out: Effects): Item {
     const { message, ...stored } = value as unknown as ItemRecord & { readonly message?: FlowMessage };
     const item = new Item(key.slice(key.indexOf('/') + 1) as Id, Object.assign(new ItemRecord(), stored), key);
     const { record } = item;
-    const contract = contractOf(record.agent, message?.type ?? record.type);
+    const contract = findContract(record.agent, message?.type ?? record.type);
     record.type = contract.type; // share one string among all items, to save memory
     if (record.correlation === item.id) record.correlation = item.id; // likewise, share the id string
     if (record.resultId === item.id) record.resultId = item.id;
@@ -315,9 +315,9 @@ export class Items {
     this.save(item);
     out.put(PAYLOAD_TABLE, item.key, null);
     this.#byKey.delete(item.key);
-    if (inputKey !== undefined && this.#byInputKey.get(digestIn(inputKey)) === item) {
-      this.#byInputKey.delete(digestIn(inputKey));
-      for (const other of this.ofMessage(item.id)) this.setInputKey(other, other.record.inputKey);
+    if (inputKey !== undefined && this.#byInputKey.get(inputKeyDigest(inputKey)) === item) {
+      this.#byInputKey.delete(inputKeyDigest(inputKey));
+      for (const other of this.forMessage(item.id)) this.setInputKey(other, other.record.inputKey);
     }
     const group = this.#byCorrelation.get(correlation);
     if (group instanceof Set) group.delete(item);
@@ -337,9 +337,9 @@ export class Items {
     record.type = message.type;
     record.correlation = message.correlation;
     if (message.user !== undefined) record.user = message.user;
-    record.orderingKey = orderingKeyOf(contract, message.data, message.id);
+    record.orderingKey = readOrderingKey(contract, message.data, message.id);
     item.message = message;
-    out.put(PAYLOAD_TABLE, item.key, messageRecord(message));
+    out.put(PAYLOAD_TABLE, item.key, encodeMessageRecord(message));
     this.save(item);
   }
 
@@ -356,7 +356,7 @@ export function deleteLog(itemKey: string, length: number | undefined, out: Effe
   for (let index = 0; index < (length ?? 0); index++) out.put(STEP_TABLE, stepKey(itemKey, index), null);
 }
 
-function digestIn(inputKey: string): string {
+function inputKeyDigest(inputKey: string): string {
   return inputKey.split(' ', 1)[0]!;
 }
 
@@ -364,13 +364,13 @@ function digestIn(inputKey: string): string {
  * Encodes a record of `PAYLOAD_TABLE`. The message is stored as text if possible, which keeps the order of its fields. A replayed
  * handler may depend on that order.
  */
-export function messageRecord(message: FlowMessage): Json {
-  const text = blobOf(message.data) === null ? JSON.stringify(message) : null;
+export function encodeMessageRecord(message: FlowMessage): Json {
+  const text = referencedBlob(message.data) === null ? JSON.stringify(message) : null;
   return text !== null && text.length <= TEXT_CHARS_MAX ? text : (message as unknown as Json);
 }
 
 /** Reads a record of `PAYLOAD_TABLE`. */
-export function messageFrom(record: Json): FlowMessage {
+export function decodeMessageRecord(record: Json): FlowMessage {
   return (typeof record === 'string' ? JSON.parse(record) : record) as FlowMessage;
 }
 

@@ -4,7 +4,7 @@
  * `key-limits.ts`). A step starts only within that allowance, so enforcing the limit needs no further round trip in a cluster.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { type Amount, amountOf, sum, ZERO } from './budgets.ts';
+import { type Amount, toAmount, addAmounts, ZERO } from './budgets.ts';
 import type { Budget } from './plan.ts';
 
 /** Has a `KeyAccount` under `<agent>/<hash of the key>`. */
@@ -29,14 +29,14 @@ export function renewsAt({ at }: KeyAccount, { perMs }: Budget): Millis {
  * The allowance for one run: what is neither `used` nor `held` by other runs, divided by the free `slots`, but at least `wanted`.
  * Returns null if too little is left.
  */
-export function allowanceOf(
+export function computeAllowance(
   budget: Budget,
   used: Amount,
   held: readonly Amount[],
   slots: number,
   wanted: Amount = ZERO,
 ): Amount | null {
-  const [limit, taken] = [amountOf(budget), held.reduce(sum, used)];
+  const [limit, taken] = [toAmount(budget), held.reduce(addAmounts, used)];
   const share = (field: keyof Amount, isLimited: boolean): number => {
     const [left, needed] = [limit[field] - taken[field], Math.max(1, wanted[field])];
     return isLimited ? (left < needed ? 0 : Math.max(needed, Math.floor(left / slots))) : UNLIMITED;
@@ -50,6 +50,6 @@ export function covers(allowance: Amount, wanted: Amount): boolean {
   return allowance.tokens >= Math.max(1, wanted.tokens) && allowance.nanoUsd >= Math.max(1, wanted.nanoUsd);
 }
 
-export function minus(amount: Amount, spent: Amount): Amount {
+export function subtractAmount(amount: Amount, spent: Amount): Amount {
   return { tokens: Math.max(0, amount.tokens - spent.tokens), nanoUsd: Math.max(0, amount.nanoUsd - spent.nanoUsd) };
 }

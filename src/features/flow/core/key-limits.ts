@@ -7,13 +7,13 @@
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
-import { type Amount, amountOf, type Spend, sum, ZERO } from './budgets.ts';
+import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
 import type { Item } from './items.ts';
-import { allowanceOf, covers, KEY_BUDGET_TABLE, type KeyAccount, minus, renewsAt } from './key-budget.ts';
+import { computeAllowance, covers, KEY_BUDGET_TABLE, type KeyAccount, subtractAmount, renewsAt } from './key-budget.ts';
 import type { Lifecycle } from './lifecycle.ts';
-import { spread } from './layout.ts';
+import { hashToPartition } from './layout.ts';
 import type { KeyLimit } from './plan.ts';
-import { burstOf } from './rate.ts';
+import { burstSize } from './rate.ts';
 import type { FlowMessage } from './speech.ts';
 import type { PermitTransfer } from './streams.ts';
 
@@ -51,7 +51,7 @@ interface Group {
 }
 
 /** The hash of a message's key. Messages without the field share one key. */
-export function limitKeyOf({ key }: KeyLimit, { data, user }: FlowMessage): string {
+export function hashLimitKey({ key }: KeyLimit, { data, user }: FlowMessage): string {
   return sha256Hex(canonicalJson((key === undefined ? user : getField(data, key)) ?? null)).slice(0, 24);
 }
 
@@ -68,7 +68,7 @@ export class KeyLimits {
   /**
    * The item for which `acquire` is requesting a permit. It is still in its queue, so an immediate grant must not queue it again.
    */
-  #asking: Item | null = null;
+  #requesting: Item | null = null;
 
   constructor(work: Lifecycle) {
     this.#work = work;
@@ -77,8 +77,8 @@ export class KeyLimits {
   load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
     const permit = table === PERMIT_TABLE ? { ...(value as unknown as Permit) } : null;
     if (permit !== null) this.#add(permit);
-    else if (table === KEY_RATE_TABLE) this.#groupOf(key).arrivalAt = value as number;
-    else this.#groupOf(key).account = value as unknown as KeyAccount;
+    else if (table === KEY_RATE_TABLE) this.#getOrCreateGroup(key).arrivalAt = value as number;
+    else this.#getOrCreateGroup(key).account = value as unknown as KeyAccount;
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
   }
 
@@ -88,9 +88,9 @@ export class KeyLimits {
     if (record.limitKey === undefined || record.permit === 'granted') return true;
     record.permit = 'asked';
     this.#work.items.save(item);
-    this.#work.lineOf(item).suspended += 1;
-    this.#asking = item;
-    this.#tell(
+    this.#work.queueFor(item).suspended += 1;
+    this.#requesting = item;
+    this.#sendToKeyOwner(
       item,
       {
         do: 'ask',
@@ -101,13 +101,13 @@ export class KeyLimits {
       now,
       out,
     );
-    this.#asking = null;
+    this.#requesting = null;
     if (record.permit === 'asked') item.message = null;
     return record.permit !== 'asked';
   }
 
   started(item: Item, now: Millis, out: Effects): void {
-    if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#tell(item, { do: 'start' }, now, out);
+    if (item.record.permit === 'granted' && item.record.wait !== 'resumed') this.#sendToKeyOwner(item, { do: 'start' }, now, out);
   }
 
   /** Whether the operation `at` of a running item fits into its allowance. If so, `reserve` is reserved. */
@@ -115,8 +115,8 @@ export class KeyLimits {
     const { record } = item;
     if (record.allowance === undefined) return true;
     item.reserved?.delete(at);
-    const wanted = amountOf(reserve ?? {});
-    if (covers([...(item.reserved?.values() ?? [])].reduce(minus, record.allowance), wanted)) {
+    const wanted = toAmount(reserve ?? {});
+    if (covers([...(item.reserved?.values() ?? [])].reduce(subtractAmount, record.allowance), wanted)) {
       if (reserve !== undefined) (item.reserved ??= new Map()).set(at, wanted);
       return true;
     }
@@ -127,26 +127,26 @@ export class KeyLimits {
 
   spend(item: Item, spend: Spend, now: Millis, out: Effects): void {
     const { record } = item;
-    if (record.limitKey === undefined || this.#work.lineOf(item).agent.perKey?.budget === undefined) return;
-    if (record.allowance !== undefined) record.allowance = minus(record.allowance, amountOf(spend));
-    this.#tell(item, { do: 'spend', amount: { ...amountOf(spend) } }, now, out);
+    if (record.limitKey === undefined || this.#work.queueFor(item).agent.perKey?.budget === undefined) return;
+    if (record.allowance !== undefined) record.allowance = subtractAmount(record.allowance, toAmount(spend));
+    this.#sendToKeyOwner(item, { do: 'spend', amount: { ...toAmount(spend) } }, now, out);
   }
 
   /** Returns the item's permit, or withdraws its request. */
   release(item: Item, now: Millis, out: Effects): void {
     const { record } = item;
     if (record.permit === undefined) return;
-    if (record.permit === 'asked') this.#work.lineOf(item).suspended -= 1;
+    if (record.permit === 'asked') this.#work.queueFor(item).suspended -= 1;
     record.permit = undefined;
     if (record.allowance !== undefined) record.allowance = item.reserved = undefined;
     this.#work.items.save(item);
-    this.#tell(item, { do: 'release' }, now, out);
+    this.#sendToKeyOwner(item, { do: 'release' }, now, out);
   }
 
   /** Handles a request or a grant. `from` is the partition that sent it, or undefined for this partition. */
   receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
     const { item, group } = transfer;
-    if (transfer.do === 'grant') return this.#granted(item, transfer.allowance);
+    if (transfer.do === 'grant') return this.#applyGrant(item, transfer.allowance);
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
       const { priority, needsRate, wanted } = transfer;
@@ -161,22 +161,22 @@ export class KeyLimits {
 
   /** Grants as many waiting requests of a group as its limits allow now, and sets a timer for the rest. */
   grant(name: string, now: Millis, out: Effects): void {
-    const group = this.#groupOf(name);
-    const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitOf(name) ?? {};
+    const group = this.#getOrCreateGroup(name);
+    const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitsForGroup(name) ?? {};
     const renewal = this.#renew(name, now, out);
     let wakesAt = group.arrivalAt;
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
       if (permit.needsRate && rateLimit !== undefined) {
         // Permits that have not started count in full, or they would all start together when the agent has free slots again.
-        const spare = burstOf(rateLimit) - 1 - group.unstarted;
+        const spare = burstSize(rateLimit) - 1 - group.unstarted;
         const from = group.arrivalAt - (spare * rateLimit.perMs) / rateLimit.max;
         if (spare >= 0) wakesAt = from > now ? from : wakesAt;
         if (spare < 0 || from > now) break;
       }
       if (budget !== undefined) {
         const held = [...group.granted].flatMap(({ allowance }) => allowance ?? []);
-        const allowance = allowanceOf(budget, group.account?.used ?? ZERO, held, concurrency - group.granted.size, permit.wanted);
+        const allowance = computeAllowance(budget, group.account?.used ?? ZERO, held, concurrency - group.granted.size, permit.wanted);
         if (allowance === null) break;
         permit.allowance = allowance;
       }
@@ -185,7 +185,7 @@ export class KeyLimits {
       this.#count(permit, 1);
       this.#save(permit, out);
       const { item, from, allowance } = permit;
-      if (from === undefined) this.#granted(item, allowance);
+      if (from === undefined) this.#applyGrant(item, allowance);
       else
         this.#work.partition!.streams.send(
           from,
@@ -200,18 +200,18 @@ export class KeyLimits {
     this.#groups.delete(name);
   }
 
-  #tell(item: Item, request: Pick<PermitTransfer, 'do'> & Record<string, Json>, now: Millis, out: Effects): void {
+  #sendToKeyOwner(item: Item, request: Pick<PermitTransfer, 'do'> & Record<string, Json>, now: Millis, out: Effects): void {
     const { partition } = this.#work;
     const { agent, limitKey } = item.record;
     const transfer = { is: 'permit', item: item.key, group: `${agent}/${limitKey}`, ...request } as PermitTransfer;
-    const to = partition === undefined ? undefined : spread(partition.layout, this.#work.lineOf(item).agent, limitKey!);
+    const to = partition === undefined ? undefined : hashToPartition(partition.layout, this.#work.queueFor(item).agent, limitKey!);
     if (to === partition?.number) this.receive(transfer, undefined, now, out);
     else partition!.streams.send(to!, transfer, out);
   }
 
   /** Clears the spending of an earlier window, or of a budget that no longer exists. Returns when to do so next. */
   #renew(name: string, now: Millis, out: Effects): Millis {
-    const [group, budget] = [this.#groupOf(name), this.#limitOf(name)?.budget];
+    const [group, budget] = [this.#getOrCreateGroup(name), this.#limitsForGroup(name)?.budget];
     if (group.account === null) return Infinity;
     const renewal = budget === undefined ? now : renewsAt(group.account, budget);
     if (renewal > now) return renewal;
@@ -222,27 +222,27 @@ export class KeyLimits {
 
   #useBudget(name: string, permit: Permit | undefined, amount: Amount, now: Millis, out: Effects): void {
     this.#renew(name, now, out);
-    const group = this.#groupOf(name);
-    group.account = { used: sum(group.account?.used ?? ZERO, amount), at: now };
+    const group = this.#getOrCreateGroup(name);
+    group.account = { used: addAmounts(group.account?.used ?? ZERO, amount), at: now };
     out.put(KEY_BUDGET_TABLE, name, group.account as unknown as Json);
     if (permit?.allowance === undefined) return;
-    permit.allowance = minus(permit.allowance, amount);
+    permit.allowance = subtractAmount(permit.allowance, amount);
     this.#save(permit, out);
   }
 
-  #granted(key: string, allowance: Amount | undefined): void {
+  #applyGrant(key: string, allowance: Amount | undefined): void {
     const item = this.#work.items.get(key);
     if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
     item.record.permit = 'granted';
     if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
     this.#work.items.save(item);
-    this.#work.lineOf(item).suspended -= 1;
-    if (item !== this.#asking) this.#work.requeue(item);
+    this.#work.queueFor(item).suspended -= 1;
+    if (item !== this.#requesting) this.#work.requeue(item);
   }
 
   #useRate(permit: Permit, now: Millis, out: Effects): void {
-    const group = this.#groupOf(permit.group);
-    const { rateLimit } = this.#limitOf(permit.group) ?? {};
+    const group = this.#getOrCreateGroup(permit.group);
+    const { rateLimit } = this.#limitsForGroup(permit.group) ?? {};
     group.unstarted -= 1;
     permit.needsRate = false;
     this.#save(permit, out);
@@ -252,7 +252,7 @@ export class KeyLimits {
   }
 
   #add(permit: Permit): Permit {
-    const { waiting } = this.#groupOf(permit.group);
+    const { waiting } = this.#getOrCreateGroup(permit.group);
     this.#permits.set(permit.item, permit);
     this.#order = Math.max(this.#order, permit.order);
     if (permit.isGranted) this.#count(permit, 1);
@@ -261,7 +261,7 @@ export class KeyLimits {
   }
 
   #remove(permit: Permit, out: Effects): void {
-    const { waiting } = this.#groupOf(permit.group);
+    const { waiting } = this.#getOrCreateGroup(permit.group);
     if (permit.isGranted) this.#count(permit, -1);
     else waiting.splice(waiting.indexOf(permit), 1);
     this.#permits.delete(permit.item);
@@ -269,7 +269,7 @@ export class KeyLimits {
   }
 
   #count(permit: Permit, by: number): void {
-    const group = this.#groupOf(permit.group);
+    const group = this.#getOrCreateGroup(permit.group);
     if (by > 0) group.granted.add(permit);
     else group.granted.delete(permit);
     if (permit.needsRate) group.unstarted += by;
@@ -279,13 +279,13 @@ export class KeyLimits {
     out.put(PERMIT_TABLE, permit.item, { ...permit } as unknown as Json);
   }
 
-  #groupOf(name: string): Group {
+  #getOrCreateGroup(name: string): Group {
     if (!this.#groups.has(name))
       this.#groups.set(name, { waiting: [], granted: new Set(), unstarted: 0, arrivalAt: 0, account: null });
     return this.#groups.get(name)!;
   }
 
-  #limitOf(group: string): KeyLimit | undefined {
+  #limitsForGroup(group: string): KeyLimit | undefined {
     return this.#work.lines.get(group.slice(0, group.indexOf('/')))?.agent.perKey;
   }
 }

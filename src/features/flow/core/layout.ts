@@ -26,7 +26,7 @@ const hash = new Int32Array(2);
  * The canonical JSON of a message's ordering key, or undefined if it has none. If the key is the field `id` and the data lacks
  * it, the message id is used.
  */
-export function orderingKeyOf(
+export function readOrderingKey(
   { orderingKey: field }: Pick<Contract, 'orderingKey'>,
   data: Json,
   id?: string,
@@ -40,28 +40,28 @@ export function orderingKeyOf(
  * The partition that keeps the order and the state of this key for the agent. Returns undefined if the message has no ordering
  * key.
  */
-export function ownerOf(layout: Layout, agent: Receiver, orderingKey: string | undefined): number | undefined {
+export function owningPartition(layout: Layout, agent: Receiver, orderingKey: string | undefined): number | undefined {
   const key = agent.order === 'all' ? agent.name : orderingKey;
-  return key === undefined ? undefined : spread(layout, agent, key);
+  return key === undefined ? undefined : hashToPartition(layout, agent, key);
 }
 
 /**
  * For the broker, the system agent that hands requests to shards: the agent whose placement applies to this request, so that the
  * request stays in its region. Returns undefined for other agents.
  */
-export function placedWith({ regions }: FlowAgent, type: string, data: Json): string | undefined {
+export function placementAgent({ regions }: FlowAgent, type: string, data: Json): string | undefined {
   const known = regions?.[type];
-  return known?.find(([region]) => known.length === 1 || region === labelOf(data, 'region'))?.[1];
+  return known?.find(([region]) => known.length === 1 || region === readLabel(data, 'region'))?.[1];
 }
 
 /** A field of a message's data as a string, or undefined if it is missing or not a string, number or boolean. */
-export function labelOf(data: Json, name: string): string | undefined {
+export function readLabel(data: Json, name: string): string | undefined {
   const value = getField(data, name);
   return typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean' ? String(value) : undefined;
 }
 
 /** Chooses one of the agent's partitions by a hash of `text`. */
-export function spread({ common, placed }: Layout, { name }: Receiver, text: string): number {
+export function hashToPartition({ common, placed }: Layout, { name }: Receiver, text: string): number {
   const partitions = placed.get(name) ?? common;
   hashKey([0x7061, 0x7274], text, hash);
   return partitions[(hash[0]! >>> 0) % partitions.length]!;
@@ -71,7 +71,7 @@ export function spread({ common, placed }: Layout, { name }: Receiver, text: str
  * The partition in which the agent handles a message that is now in the partition `here`. The message stays there unless its
  * ordering key or the agent's placement requires another.
  */
-export function destinationOf(
+export function destinationPartition(
   layout: Layout,
   agent: Receiver,
   orderingKey: string | undefined,
@@ -79,5 +79,5 @@ export function destinationOf(
   here: number,
 ): number {
   const mayStay = layout.placed.get(agent.name)?.includes(here) ?? true;
-  return ownerOf(layout, agent, orderingKey) ?? (mayStay ? here : spread(layout, agent, id));
+  return owningPartition(layout, agent, orderingKey) ?? (mayStay ? here : hashToPartition(layout, agent, id));
 }

@@ -11,7 +11,7 @@ import type { Calls } from './calls.ts';
 import type { EventDetails, FlowEvent } from './events.ts';
 import type { InputOptions } from './input-options.ts';
 import type { Item, Items } from './items.ts';
-import type { Line } from './line.ts';
+import type { AgentQueue } from './line.ts';
 import type { Partition } from './partition.ts';
 import type { Retained, RetainedItems } from './retained.ts';
 import type { Series } from './series.ts';
@@ -40,7 +40,7 @@ export interface Route {
  */
 export interface Lifecycle {
   readonly contracts: ReadonlyMap<string, Contract>;
-  readonly lines: ReadonlyMap<string, Line>;
+  readonly lines: ReadonlyMap<string, AgentQueue>;
   readonly items: Items;
   readonly waits: Waits;
   readonly calls: Calls;
@@ -51,7 +51,7 @@ export interface Lifecycle {
   readonly partition: Partition | undefined;
   readonly cancellation: {
     disown(owner: string): void;
-    resume(item: Item): void;
+    markCancelled(item: Item): void;
     cancel(items: Item[], context: Context, out: ColdEffects): number;
   };
   readonly recovery: {
@@ -62,8 +62,8 @@ export interface Lifecycle {
   readonly onWithdrawn: (item: Item, out: Effects) => void;
   route(message: FlowMessage, route: Route, context: Context, out: ColdEffects): void;
   enqueueNew(agent: string, message: FlowMessage, now: Millis, out: Effects, priority?: number): Item;
-  lineOf(item: Item): Line;
-  laneOf(item: Item): string;
+  queueFor(item: Item): AgentQueue;
+  laneFor(item: Item): string;
   offers(agent: string, type: string): boolean;
   enqueue(item: Item, now: Millis): Item;
   requeue(item: Item): void;
@@ -74,7 +74,7 @@ export interface Lifecycle {
   dropOperations(item: Item, context: Context, out: ColdEffects): void;
   remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void;
   finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
-  passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
+  reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void;
-  sourceOf(agent: string): string;
+  agentAddress(agent: string): string;
 }

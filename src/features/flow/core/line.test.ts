@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
-import { Line } from './line.ts';
+import { AgentQueue } from './line.ts';
 import type { FlowAgent } from './plan.ts';
 
 const agent = { name: 'a', atOnce: 3, timeoutMs: 1_000, retry: { triesMax: 1 } } as FlowAgent;
-const line = (lanes: readonly string[]): Line => {
-  const made = new Line(agent);
+const line = (lanes: readonly string[]): AgentQueue => {
+  const made = new AgentQueue(agent);
   for (const [n, lane] of lanes.entries()) made.add(`${n}`, lane, 'waiting', 0);
   return made;
 };
-const begun = (of: Line, now: number): string[] => {
+const begun = (of: AgentQueue, now: number): string[] => {
   const keys: string[] = [];
   for (let key = of.begin(now, false); key !== null; key = of.begin(now, false)) keys.push(key);
   return keys;
@@ -30,7 +30,7 @@ it('while it is halted one goes ahead, ever more seldom, and all go on when that
   const looks: number[] = [];
   for (const key of begun(made, 0)) {
     made.end(key, 'halted', 1);
-    made.again(key);
+    made.requeue(key);
   }
   for (let now = 2; now < 20_000; now++) {
     const [key, ...more] = begun(made, now);
@@ -38,7 +38,7 @@ it('while it is halted one goes ahead, ever more seldom, and all go on when that
     looks.push(now);
     expect(more).toEqual([]);
     made.end(key, 'halted', now);
-    made.again(key);
+    made.requeue(key);
   }
   expect(looks).toEqual([501, 1_501, 3_501, 7_501, 12_501, 17_501]);
   const [key] = begun(made, 30_000);
@@ -50,7 +50,7 @@ it('who takes over begins at once, however often the one before failed', () => {
   const made = line(Array.from({ length: 20 }, (_, n) => `${n}`));
   for (let n = 0; n < 10; n++) made.end(made.begin(n, false)!, 'failed', n);
   expect([made.begin(10, false), made.wakesAt(10)]).toEqual([null, 1_009]);
-  made.changeHands(11);
+  made.onVersionChange(11);
   expect([made.wakesAt(11), begun(made, 11)]).toEqual([0, ['10', '11', '12']]);
 });
 

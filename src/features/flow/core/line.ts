@@ -3,10 +3,10 @@
  * lane (ordering key), priorities, the agent's concurrency and rate limit, and its circuit breaker. It holds only the keys of
  * items, is rebuilt from them on load, and neither sets timers nor starts handlers itself.
  */
-import { PassingMap } from '../../../core/kernel/index.ts';
+import { HighChurnMap } from '../../../core/kernel/index.ts';
 import { AgentCircuit, NO_PERMIT } from './breaker.ts';
 import type { FlowAgent } from './plan.ts';
-import type { Rate } from './rate.ts';
+import type { RateLimiter } from './rate.ts';
 
 // The pause before retrying during a halt: each try writes two ledger entries, and a halt may last for days.
 const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000];
@@ -15,7 +15,7 @@ const [HALTED_MS, HALTED_MS_MAX] = [500, 5_000];
  * How a run ended, for the circuit breaker. `unclear` does not show whether the agent's dependencies are healthy, as when the
  * handler threw a non-retryable error or the outcome is unknown.
  */
-export type Ended = 'worked' | 'failed' | 'unclear' | 'halted';
+export type RunHealth = 'worked' | 'failed' | 'unclear' | 'halted';
 
 /**
  * The concurrency and rate limits that a partition shares with the other partitions of a cluster. They are the actor's only input
@@ -29,24 +29,24 @@ export interface SharedLimits {
   settle(agent: FlowAgent, running: number, now: number): void;
 }
 
-export class Line {
+export class AgentQueue {
   readonly agent: FlowAgent;
   readonly breaker: AgentCircuit;
-  rate: Rate | null = null;
+  rate: RateLimiter | null = null;
   /** The keys of the items, by lane. Only the first of each lane may start. */
-  readonly #lanes = new PassingMap<string, string[]>();
+  readonly #lanes = new HighChurnMap<string, string[]>();
   /** The priority of each item whose priority is not 0. */
   readonly #priorities = new Map<string, number>();
   readonly #ready = new KeyQueue(this.#priorities);
   /** Attempts that continue after a wait. They go before new attempts, and the rate limit has counted them already. */
   readonly #resumed = new KeyQueue(this.#priorities);
   /** Cancelled items that run their compensations. They go before all others. */
-  readonly #cleanups = new KeyQueue(this.#priorities);
+  readonly #compensations = new KeyQueue(this.#priorities);
   /** The number of failed attempts of each item in `#ready` that has any. */
   readonly #failures = new Map<string, number>();
   readonly #shared: SharedLimits | undefined;
-  readonly #permits = new PassingMap<string, number>();
-  #restsUntil = 0;
+  readonly #permits = new HighChurnMap<string, number>();
+  #pausedUntil = 0;
   #limitedUntil = 0;
   /** While a halt blocks the agent: the pause until one message tries again. Otherwise 0. */
   #haltedMs = 0;
@@ -84,14 +84,14 @@ export class Line {
   }
 
   /** The end of the current pause after a halt, or 0 if there is none. */
-  restsUntil(now: number): number {
-    return this.#restsUntil > now ? this.#restsUntil : 0;
+  pausedUntil(now: number): number {
+    return this.#pausedUntil > now ? this.#pausedUntil : 0;
   }
 
   /** When to call `begin` again even if nothing happens, or 0 if there is no need. */
   wakesAt(now: number): number {
     const until = Math.max(this.#limitedUntil, this.#ready.size > 0 ? this.breaker.waitsUntil : 0);
-    return this.restsUntil(now) || (until > now ? until : 0);
+    return this.pausedUntil(now) || (until > now ? until : 0);
   }
 
   /**
@@ -119,8 +119,8 @@ export class Line {
    * start. An item that `hasPermit` refuses (under per-key limits) is withdrawn.
    */
   begin(now: number, isHeldBack: boolean, hasPermit?: (key: string) => boolean): string | null {
-    if (hasPermit !== undefined && !isHeldBack && this.#cleanups.size === 0) this.#withdrawLimited(now, hasPermit);
-    const continuing = this.#cleanups.size > 0 || isHeldBack ? this.#cleanups : this.#resumed;
+    if (hasPermit !== undefined && !isHeldBack && this.#compensations.size === 0) this.#withdrawLimited(now, hasPermit);
+    const continuing = this.#compensations.size > 0 || isHeldBack ? this.#compensations : this.#resumed;
     if (continuing.size > 0) return this.admit(continuing.first, now, true) ? continuing.shift() : null;
     if (isHeldBack || this.#ready.size === 0 || !this.#hasSlot(now, false)) return null;
     const hasUntried = this.#ready.size > this.#failures.size;
@@ -144,23 +144,23 @@ export class Line {
   }
 
   /** Frees the slot of a run. After a halt only one message at a time tries again, with exponential backoff. */
-  end(key: string, how: Ended, now: number): void {
+  end(key: string, how: RunHealth, now: number): void {
     this.breaker.end(this.#permits.get(key)!, how === 'worked' || how === 'failed' ? how === 'worked' : null, now);
     this.#permits.delete(key);
-    if (this.#haltedMs === 0) this.#restsUntil = 0;
+    if (this.#haltedMs === 0) this.#pausedUntil = 0;
     if (how !== 'halted') this.#haltedMs = 0;
-    else if (now >= this.#restsUntil) {
+    else if (now >= this.#pausedUntil) {
       this.#haltedMs = Math.min(HALTED_MS_MAX, Math.max(HALTED_MS, this.#haltedMs * 2));
-      this.#restsUntil = now + this.#haltedMs;
+      this.#pausedUntil = now + this.#haltedMs;
     }
   }
 
   /** Call when another version of the handler takes over. The failures of the previous version must not count against it. */
-  changeHands(now: number): void {
+  onVersionChange(now: number): void {
     this.breaker.reset(now);
   }
 
-  again(key: string, failures = 0): void {
+  requeue(key: string, failures = 0): void {
     this.#ready.push(key);
     if (failures > 0) this.#failures.set(key, failures);
   }
@@ -169,8 +169,8 @@ export class Line {
     this.#resumed.push(key);
   }
 
-  cleanUp(key: string): void {
-    this.#cleanups.push(key);
+  queueCompensation(key: string): void {
+    this.#compensations.push(key);
   }
 
   /** Removes an item that is not running from the items that are ready to start. */
@@ -178,7 +178,7 @@ export class Line {
     this.#ready.delete(key);
     this.#failures.delete(key);
     this.#resumed.delete(key);
-    this.#cleanups.delete(key);
+    this.#compensations.delete(key);
   }
 
   #withdrawLimited(now: number, hasPermit: (key: string) => boolean): void {
@@ -196,7 +196,7 @@ export class Line {
   }
 
   #hasSlot(now: number, isResumed: boolean): boolean {
-    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.restsUntil(now) > 0) return false;
+    if (this.running >= (this.#haltedMs > 0 ? 1 : this.agent.atOnce) || this.pausedUntil(now) > 0) return false;
     return isResumed || now >= this.#limitedUntil;
   }
 

@@ -19,7 +19,7 @@ export interface OpenPart {
 }
 
 export function openParts(work: Lifecycle, id: string): OpenPart[] {
-  return work.items.ofMessage(id).map((item) => {
+  return work.items.forMessage(id).map((item) => {
     const { agent, type, view, remote, delayed, running, wait, awaitsCallees } = item.record;
     const isWaiting = wait === 'suspended' || wait === 'approval';
     return {
@@ -27,7 +27,7 @@ export function openParts(work: Lifecycle, id: string): OpenPart[] {
       type,
       isOffered: work.offers(agent, type),
       state: delayed !== undefined ? 'delayed' : running ? 'running' : isWaiting ? 'waiting' : 'queued',
-      waitsFor: waitsOf(work, item),
+      waitsFor: describeWaits(work, item),
       view: view && { ...view },
       remote,
       isResuming: awaitsCallees === true,
@@ -35,16 +35,16 @@ export function openParts(work: Lifecycle, id: string): OpenPart[] {
   });
 }
 
-function waitsOf({ waits, calls }: Lifecycle, item: Item): MessageWait[] {
+function describeWaits({ waits, calls }: Lifecycle, item: Item): MessageWait[] {
   const { delayed, from, permit, wait, running } = item.record;
-  const own = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({ kind, name: '', until });
+  const unnamedWait = (kind: MessageWait['kind'], until: Millis | null = null): MessageWait => ({ kind, name: '', until });
   const called = new Set(calls.openCallees(item.key).map(({ record }) => record.type));
   return [
-    ...(delayed === undefined ? [] : [own('delay', from - waits.clockOffset)]),
-    ...(permit === 'asked' ? [own('limit')] : []),
-    ...(wait === 'approval' ? [own('approval')] : []),
-    ...(wait === undefined && !running && item.recentFailures > 0 ? [own('retry', from - waits.clockOffset)] : []),
-    ...waits.of(item),
-    ...[...called].map((name) => ({ ...own('call'), name })),
+    ...(delayed === undefined ? [] : [unnamedWait('delay', from - waits.clockOffset)]),
+    ...(permit === 'asked' ? [unnamedWait('limit')] : []),
+    ...(wait === 'approval' ? [unnamedWait('approval')] : []),
+    ...(wait === undefined && !running && item.recentFailures > 0 ? [unnamedWait('retry', from - waits.clockOffset)] : []),
+    ...waits.describeWaits(item),
+    ...[...called].map((name) => ({ ...unnamedWait('call'), name })),
   ];
 }

@@ -5,7 +5,7 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { SharedBudgets } from './budgets.ts';
-import { messageFrom, messageRecord } from './items.ts';
+import { decodeMessageRecord, encodeMessageRecord } from './items.ts';
 import { type Layout, OUTPUT_PARTITION } from './layout.ts';
 import type { SharedLimits } from './line.ts';
 import { Spans } from './spans.ts';
@@ -59,19 +59,19 @@ export class Partition {
     // destination expands.
     const relative = source.startsWith(this.#address) ? `.${source.slice(this.#address.length)}` : source;
     const root = this.spans.sent(correlation, to);
-    this.streams.send(to, { is: 'message', type, message: messageRecord({ ...message, source: relative }), root, ...about }, out);
+    this.streams.send(to, { is: 'message', type, message: encodeMessageRecord({ ...message, source: relative }), root, ...about }, out);
   }
 
   /** Decodes the message of a `MessageTransfer`, and expands its source. */
   unpack(record: Json): FlowMessage {
-    const message = messageFrom(record);
+    const message = decodeMessageRecord(record);
     return message.source.startsWith('.') ? { ...message, source: this.#address + message.source.slice(1) } : message;
   }
 
   /** Sends an output to the partition with the output log. Returns false if that is this partition. */
   forwardOutput(message: FlowMessage, out: Effects): boolean {
     if (this.number === OUTPUT_PARTITION) return false;
-    this.streams.send(OUTPUT_PARTITION, { is: 'output', message: messageRecord(message) }, out);
+    this.streams.send(OUTPUT_PARTITION, { is: 'output', message: encodeMessageRecord(message) }, out);
     return true;
   }
 }

@@ -7,11 +7,11 @@ import type { Envelope } from '../../../core/protocol/index.ts';
 
 const PREFIX = 'person:';
 
-export function sessionOf(person: string | undefined): string {
+export function personSession(person: string | undefined): string {
   return person === undefined ? '' : PREFIX + person;
 }
 
 /** The person named in an envelope. It is only trusted if the envelope comes from the host's own process. */
-export function personOf({ session, source }: Envelope, address: string): string | undefined {
+export function sendingPerson({ session, source }: Envelope, address: string): string | undefined {
   return source === address && session.startsWith(PREFIX) ? session.slice(PREFIX.length) : undefined;
 }

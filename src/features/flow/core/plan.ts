@@ -69,7 +69,7 @@ export interface FlowAgent {
   /** Its p95 latency target, in milliseconds. */
   readonly slo?: number;
   /** Its canary: a new version of the handler that runs beside the stable one. */
-  readonly next?: NextEdition;
+  readonly next?: CanaryPlan;
 }
 
 /** Limits that apply to each value of one field of the messages, such as a customer. */
@@ -105,7 +105,7 @@ export interface BreakerOptions {
   readonly maxPauseMs?: number;
 }
 
-export interface NextEdition {
+export interface CanaryPlan {
   /**
    * The version id. It changes with the handler's source, and a version that was rolled back is only tried again under a new id.
    */
@@ -133,7 +133,7 @@ export function isSystemAgent(name: string): boolean {
 }
 
 /** The names of the agents that offer each contract, by type. */
-export function offerersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, readonly string[]> {
+export function offerersByType(agents: readonly FlowAgent[]): ReadonlyMap<string, readonly string[]> {
   const offerers = new Map<string, string[]>();
   for (const { name, offers = [] } of agents)
     for (const type of new Set(offers.map((one) => one.type))) offerers.set(type, [...(offerers.get(type) ?? []), name]);
@@ -157,13 +157,13 @@ export function findAmbiguity(type: string, offerers: readonly string[] = []): s
 export const ADDRESSED_PREFIX = 'to:';
 
 /** Validates the agents and their wiring. Returns a message for each problem. */
-export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
+export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly string[] {
   const problems: string[] = [];
   const count = agents.filter(({ name }) => !isSystemAgent(name)).length;
   if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
-  const offerers = offerersOf(agents);
+  const offerers = offerersByType(agents);
   const names = new Set<string>();
-  for (const { name, takes: taken, next, actions } of agents) {
+  for (const { name, takes: receivers, next, actions } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
       problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
     if (!NAME.test(name) || name === WHOLE)
@@ -171,16 +171,16 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
         `"${name}" is not a valid agent name: use lower-case letters, digits and hyphens, such as price-watch ("flow" is reserved)`,
       );
     if (names.has(name)) problems.push(`two agents are called ${name}`);
-    if (taken.length === 0 && actions === undefined && !isSystemAgent(name))
+    if (receivers.length === 0 && actions === undefined && !isSystemAgent(name))
       problems.push(`${name} has no inputs, so it would never run`);
     names.add(name);
   }
   // The outside world emits the flow's inputs and receives its outputs.
-  const sides = [{ name: 'the flow', takes: says, says: takes }, ...agents];
-  const who = (side: 'takes' | 'says', type: string): string =>
-    sides.flatMap((each) => (each[side].some((one) => one.type === type) ? [each.name] : [])).join(', ');
+  const parties = [{ name: 'the flow', takes: says, says: takes }, ...agents];
+  const partiesWith = (side: 'takes' | 'says', type: string): string =>
+    parties.flatMap((each) => (each[side].some((one) => one.type === type) ? [each.name] : [])).join(', ');
   const known = new Map<string, Contract>();
-  for (const contract of sides.flatMap((each) => [...each.takes, ...each.says])) {
+  for (const contract of parties.flatMap((each) => [...each.takes, ...each.says])) {
     const { type, hash } = contract;
     const first = known.get(type);
     if (first === undefined) known.set(type, contract);
@@ -188,15 +188,15 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
   }
   for (const type of known.keys()) {
-    const [said, taken] = [who('says', type), who('takes', type)];
-    const into = said === 'the flow';
-    if (taken === '')
-      problems.push(`${type} ${into ? 'is an input of the flow' : `is emitted by ${said}`}, but no agent receives it`);
-    if (said === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(taken))
+    const [producers, receivers] = [partiesWith('says', type), partiesWith('takes', type)];
+    const isFlowInput = producers === 'the flow';
+    if (receivers === '')
+      problems.push(`${type} ${isFlowInput ? 'is an input of the flow' : `is emitted by ${producers}`}, but no agent receives it`);
+    if (producers === '' && !(offerers.has(type) && !says.some((one) => one.type === type)) && !isSystemAgent(receivers))
       problems.push(
-        `${type} is ${taken === 'the flow' ? 'an output of the flow' : `an input of ${taken}`}, but no agent emits it`,
+        `${type} is ${receivers === 'the flow' ? 'an output of the flow' : `an input of ${receivers}`}, but no agent emits it`,
       );
-    if (into && taken === 'the flow')
+    if (isFlowInput && receivers === 'the flow')
       problems.push(`${type} is both an input and an output of the flow, but no agent receives it`);
   }
   return [...new Set(problems)];
@@ -206,7 +206,7 @@ export function misfits({ agents, takes, says }: FlowPlan): readonly string[] {
  * For each agent, the agents that receive what it emits. The `cyclic` ones can send messages back to it, so backpressure from
  * them could deadlock, and their exchange could go on forever. The others are `downstream`.
  */
-export function consumersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
+export function consumersByAgent(agents: readonly FlowAgent[]): ReadonlyMap<string, { cyclic: Set<string>; downstream: string[] }> {
   const direct = new Map(
     agents.map(({ name, says }) => {
       const types = new Set(says.map(({ type }) => type));
@@ -223,7 +223,7 @@ export function consumersOf(agents: readonly FlowAgent[]): ReadonlyMap<string, {
   );
 }
 
-export const FLOW_ROOM = 'flow';
+export const FLOW_ACTOR = 'flow';
 
 /** Limits on what handlers report with `ctx.spend`. Set `tokens`, `usd` or both. */
 export interface Budget {

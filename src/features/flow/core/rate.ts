@@ -19,17 +19,17 @@ export interface RateLimit {
 
 const BURST_MS = 10; // timers fire late, so a high rate can only be reached in bursts
 
-export function burstOf({ max, perMs, burst }: RateLimit): number {
+export function burstSize({ max, perMs, burst }: RateLimit): number {
   return burst ?? Math.max(1, Math.min(max, Math.floor((max * BURST_MS) / perMs)));
 }
 
-export class Rate {
+export class RateLimiter {
   readonly #table: GcraTable;
   readonly #origin: Millis;
 
   /** `stored` is an earlier result of `record`, or undefined. */
   constructor(limit: RateLimit, now: Millis, stored: Json | undefined) {
-    const [{ max, perMs }, burst] = [limit, burstOf(limit)];
+    const [{ max, perMs }, burst] = [limit, burstSize(limit)];
     const { at, left } = (stored ?? { at: now, left: burst }) as { readonly at: Millis; readonly left: number };
     this.#origin = Math.min(at, now);
     this.#table = new GcraTable(1, [{ count: max, perMs, burst }], this.#origin);

@@ -5,7 +5,7 @@
  */
 import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
 
-export function receiptOf(answer: string, type: string, data: Json): string {
+export function makeReceipt(answer: string, type: string, data: Json): string {
   // FNV-1a. It only has to detect mistakes, and must be cheap because it is computed for every such input.
   const text = type + canonicalJson(data);
   let hash = 0x81_1c_9d_c5;
@@ -13,11 +13,11 @@ export function receiptOf(answer: string, type: string, data: Json): string {
   return `${answer} ${(hash >>> 0).toString(36)}`;
 }
 
-export function answerIn(receipt: string): string {
+export function receiptAnswer(receipt: string): string {
   return receipt.split(' ', 1)[0]!;
 }
 
 /** Whether the receipt was issued for a different type or data. False for a receipt without a checksum. */
 export function isReceiptForOther(receipt: string, type: string, data: Json): boolean {
-  return receipt.includes(' ') && receipt !== receiptOf(answerIn(receipt), type, data);
+  return receipt.includes(' ') && receipt !== makeReceipt(receiptAnswer(receipt), type, data);
 }

@@ -12,12 +12,12 @@ import { TOOL_AGENT } from './approvals.ts';
 import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { BROKER_AGENT } from './plan.ts';
-import { messageIdIn, progressOf, type Retained, RetainedItems } from './retained.ts';
+import { itemMessageId, pickProgress, type Retained, RetainedItems } from './retained.ts';
 import type { FlowMessage } from './speech.ts';
 import type { Ending, StoredError } from './steps.ts';
-import { link } from './user-index.ts';
+import { linkToUser } from './user-index.ts';
 import { discardStream } from './views.ts';
-import { userOf, userSession } from './users.ts';
+import { pickUser, userSession } from './users.ts';
 
 export class Recovery {
   readonly retained: RetainedItems = new RetainedItems();
@@ -32,7 +32,7 @@ export class Recovery {
   /**
    * Makes an item that is not running a dead letter. With `mayReassign`, a shard hands its request back to the broker instead.
    */
-  giveUp(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
+  failPermanently(item: Item, refusal: Refusal, context: Context, out: ColdEffects, mayReassign = false): void {
     const work = this.#work;
     const { record, message } = item;
     if (record.agent === TOOL_AGENT && refusal.reason === 'denied' && this.decline(item, refusal, context, out)) return;
@@ -44,8 +44,8 @@ export class Recovery {
     // A request that is handed back gets no dead letter, which could be retried while another shard does the same work. If no
     // shard takes over, the broker's item becomes a dead letter, and its retry continues this item.
     const isAwaited = (record.caller ?? record.origin) !== undefined && record.cancelled === undefined;
-    const isHandedBack = mayReassign && isAwaited && this.ownerOf(item)?.startsWith(`${BROKER_AGENT}/`) === true;
-    const letter = isHandedBack ? undefined : this.bury(record.agent, message, refusal, item, context, out);
+    const isHandedBack = mayReassign && isAwaited && this.callerKey(item)?.startsWith(`${BROKER_AGENT}/`) === true;
+    const letter = isHandedBack ? undefined : this.storeDeadLetter(record.agent, message, refusal, item, context, out);
     if (isHandedBack) this.#recordFailure(record.agent, message, refusal, item, context.now, out, { handed_back: true });
     const { error, step, isMismatch } = record.failure ?? {};
     work.event(item, isHandedBack ? 'failed' : 'dead-letter', { detail: refusal.detail, error, step }, out);
@@ -53,14 +53,14 @@ export class Recovery {
     work.onWithdrawn(item, out);
     const about = {
       ...(letter && { letter }),
-      message: { causation: message.causation, ...userOf(message) },
+      message: { causation: message.causation, ...pickUser(message) },
       ...(isMismatch === true ? { isMismatch } : {}),
     };
-    this.retain(item, { ...about, progress: progressOf(record) }, out);
+    this.retain(item, { ...about, progress: pickProgress(record) }, out);
     work.remove(item, true, context.now, out);
-    work.passOn(
+    work.reportEnding(
       item,
-      { error: { ...failureOf(record.agent, record.type, refusal), ...(isHandedBack && { fields: { mayReassign } }) } },
+      { error: { ...handlerFailure(record.agent, record.type, refusal), ...(isHandedBack && { fields: { mayReassign } }) } },
       context,
       out,
     );
@@ -74,7 +74,7 @@ export class Recovery {
     const { agent, type, caller, origin, owner, log } = item.record;
     if (log !== undefined || (caller === undefined && (origin === undefined || owner === undefined))) return false;
     this.#work.event(item, 'cancelled', { detail: refusal.detail }, out);
-    this.#work.finish(item, { error: failureOf(agent, type, refusal) }, context, out);
+    this.#work.finish(item, { error: handlerFailure(agent, type, refusal) }, context, out);
     return true;
   }
 
@@ -82,16 +82,16 @@ export class Recovery {
    * Stores a dead letter and returns its id. It is addressed to this agent alone, because other agents may have finished the same
    * message long ago.
    */
-  bury(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): Id {
+  storeDeadLetter(agent: string, message: FlowMessage, refusal: Refusal, item: Item | null, context: Context, out: ColdEffects): Id {
     const work = this.#work;
     const { type, data, source, time, correlation, approvals } = message;
     const letter = context.nextId();
-    if (message.user !== undefined) link(message.user, 'message', letter, out);
-    const spoken = { id: letter, source, time, subject: agent, audience: work.sourceOf(agent), session: userSession(message) };
+    if (message.user !== undefined) linkToUser(message.user, 'message', letter, out);
+    const addressing = { id: letter, source, time, subject: agent, audience: work.agentAddress(agent), session: userSession(message) };
     const idempotencyKey = `again ${letter}${item?.record.resultId === undefined ? '' : ` ${item.record.resultId}`}`;
     const more = { correlation, causation: correlation, approvals, idempotencyKey, traceparent: packTrace(message) };
-    const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...spoken, ...more });
-    out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnosisOf(item));
+    const envelope = makeEnvelope(work.contracts.get(type)!, data, { ...addressing, ...more });
+    out.bury(envelope, refusal, item?.record.tries ?? [], item === null ? {} : diagnose(item));
     this.#recordFailure(agent, message, refusal, item, context.now, out);
     return letter;
   }
@@ -115,12 +115,12 @@ export class Recovery {
   }
 
   /** The key of the item that has called this one. */
-  ownerOf({ key, record }: Item): string | undefined {
+  callerKey({ key, record }: Item): string | undefined {
     return record.caller?.key ?? record.owner ?? this.retained.get(key)?.owner;
   }
 
   retain(item: Item, kept: Omit<Retained, 'correlation' | 'owner'>, out: ColdEffects): void {
-    const [{ key, record }, owner] = [item, this.ownerOf(item)];
+    const [{ key, record }, owner] = [item, this.callerKey(item)];
     this.retained.put(key, { ...kept, correlation: record.correlation, ...(owner === undefined ? {} : { owner }) }, out);
   }
 
@@ -145,11 +145,11 @@ export class Recovery {
     out: ColdEffects,
   ): void {
     const work = this.#work;
-    const key = this.retained.keyOfLetter(message.id);
+    const key = this.retained.keyForDeadLetter(message.id);
     // Nothing was retained for this dead letter, so it starts as a new message.
     if (key === undefined) return work.route(message, { only: agent, resultId }, context, out);
     const { letter: _, progress, message: original, isMismatch, ...rest } = this.retained.get(key)!;
-    const item = work.enqueueNew(agent, { ...message, ...original, id: messageIdIn(key) }, context.now, out, progress?.priority);
+    const item = work.enqueueNew(agent, { ...message, ...original, id: itemMessageId(key) }, context.now, out, progress?.priority);
     item.record.resultId = resultId;
     this.#continue(item, from, message.id, out);
     if (isMismatch === true && from === undefined && item.record.compensating === undefined)
@@ -187,13 +187,13 @@ export class Recovery {
   }
 
   /** Call when a dead letter was dropped or evicted. */
-  discardLetter(letter: string, now: Millis, out: ColdEffects): void {
-    const key = this.retained.keyOfLetter(letter);
+  discardDeadLetter(letter: string, now: Millis, out: ColdEffects): void {
+    const key = this.retained.keyForDeadLetter(letter);
     if (key === undefined) return;
     const { letter: _, ...rest } = this.retained.get(key)!;
     if (rest.owner === undefined) this.discard(key, now, out);
     else this.retained.put(key, rest, out);
-    for (const id of [messageIdIn(key), rest.correlation]) this.#work.waits.expire(id, now, out);
+    for (const id of [itemMessageId(key), rest.correlation]) this.#work.waits.expire(id, now, out);
   }
 
   /** Deletes what is retained for the released callers. Call it after each input, once their callees have been cancelled. */
@@ -231,7 +231,7 @@ export class Recovery {
     items.setInputKey(item, record.inputKey);
     record.awaitsCallees = true;
     const step = record.compensating === true ? undefined : from;
-    if (record.compensating === true) cancellation.resume(item);
+    if (record.compensating === true) cancellation.markCancelled(item);
     if (step === '') this.restart(item, salt, out);
     else if (record.log !== undefined)
       items.append(item, step === undefined ? { is: 'resumed' } : { is: 'resumed', from: step }, out);
@@ -242,11 +242,11 @@ export class Recovery {
   }
 }
 
-export function failureOf(agent: string, type: string, { reason, detail }: Refusal): StoredError {
+export function handlerFailure(agent: string, type: string, { reason, detail }: Refusal): StoredError {
   return { kind: 'failed', reason, message: `${agent} failed on ${type}: ${detail}` };
 }
 
-function diagnosisOf({ id, record }: Item): Diagnosis {
+function diagnose({ id, record }: Item): Diagnosis {
   const { error, step, isMismatch } = record.failure ?? {};
   const resume = {
     message: id,

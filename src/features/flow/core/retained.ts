@@ -46,7 +46,7 @@ export interface Retained {
   readonly ending?: Ending;
 }
 
-export function progressOf(record: ItemRecord): NonNullable<Retained['progress']> {
+export function pickProgress(record: ItemRecord): NonNullable<Retained['progress']> {
   return Object.fromEntries(PROGRESS.flatMap((name) => (record[name] === undefined ? [] : [[name, record[name]]])));
 }
 
@@ -63,7 +63,7 @@ export class RetainedItems {
     return this.#byKey.get(key);
   }
 
-  keyOfLetter(letter: string): string | undefined {
+  keyForDeadLetter(letter: string): string | undefined {
     return this.#keys(`letter ${letter}`)[0];
   }
 
@@ -72,13 +72,13 @@ export class RetainedItems {
   }
 
   /** Whether this message, or one that this input has caused, is a dead letter. */
-  hasLetterFor(id: string): boolean {
+  hasDeadLetterFor(id: string): boolean {
     return this.#index.size > 0 && this.#index.has(`id ${id}`);
   }
 
   /** Stores a record. Null deletes the record, but not the step log. */
   put(key: string, retained: Retained | null, out: Effects): void {
-    for (const name of namesOf(key, this.#byKey.get(key))) {
+    for (const name of indexNames(key, this.#byKey.get(key))) {
       const keys = this.#index.get(name);
       if (keys?.delete(key) === true && keys.size === 0) this.#index.delete(name);
     }
@@ -89,7 +89,7 @@ export class RetainedItems {
 
   #add(key: string, retained: Retained): void {
     this.#byKey.set(key, retained);
-    for (const name of namesOf(key, retained)) this.#index.set(name, (this.#index.get(name) ?? new Set<string>()).add(key));
+    for (const name of indexNames(key, retained)) this.#index.set(name, (this.#index.get(name) ?? new Set<string>()).add(key));
   }
 
   #keys(name: string): string[] {
@@ -97,14 +97,14 @@ export class RetainedItems {
   }
 }
 
-export function messageIdIn(itemKey: string): Id {
+export function itemMessageId(itemKey: string): Id {
   return itemKey.slice(itemKey.indexOf('/') + 1) as Id;
 }
 
-function namesOf(key: string, retained: Retained | undefined): string[] {
+function indexNames(key: string, retained: Retained | undefined): string[] {
   const { letter, owner, correlation } = retained ?? {};
   return [
-    ...(letter === undefined ? [] : [`letter ${letter}`, `id ${correlation}`, `id ${messageIdIn(key)}`]),
+    ...(letter === undefined ? [] : [`letter ${letter}`, `id ${correlation}`, `id ${itemMessageId(key)}`]),
     ...(owner === undefined ? [] : [`owner ${owner}`]),
   ];
 }

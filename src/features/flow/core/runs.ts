@@ -15,27 +15,27 @@ import {
   type Outcome,
   packTrace,
   sampledIds,
-  type Tried,
+  type FailedAttempt,
 } from '../../../core/ports/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
 import { nextRetry } from '../../../core/structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
-import { amountOf, Budgets, type Spend } from './budgets.ts';
-import { Editions } from './editions.ts';
+import { toAmount, Budgets, type Spend } from './budgets.ts';
+import { CanaryReleases } from './editions.ts';
 import type { Item } from './items.ts';
 import { awaitsAllowance } from './key-limits.ts';
-import type { Line } from './line.ts';
+import type { AgentQueue } from './line.ts';
 import { BROKER_AGENT, isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
-import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Said, type Suspended } from './speech.ts';
+import { type AgentPayload, type Emitted, findUndeclared, type RunOutcome, type Completed, type Suspended } from './speech.ts';
 import { type StateChange, stateOwner, States } from './state.ts';
-import { COMPENSATIONS, EMITTED, errorInfo, type Failure, operationOf, type Report } from './steps.ts';
+import { COMPENSATIONS, EMITTED, errorInfo, type Failure, operationIdentity, type Report } from './steps.ts';
 import { countCrash, needsIsolation } from './suspects.ts';
-import { link, linkState } from './user-index.ts';
+import { linkToUser, linkState } from './user-index.ts';
 import { applyWrite, discardStream } from './views.ts';
-import { inheritedBy, type Workload } from './workload.ts';
-import { userOf, userSession, withUser } from './users.ts';
+import { inheritedOptions, type Workload } from './workload.ts';
+import { pickUser, userSession, withUser } from './users.ts';
 import { covers } from './key-budget.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
@@ -50,7 +50,7 @@ const BREAKER_ERROR_CHARS_MAX = 500;
 const BUDGET_CHECK_TIMER = '#budget-check';
 
 export class Runs {
-  readonly editions: Editions;
+  readonly editions: CanaryReleases;
   readonly budgets: Budgets;
   readonly states: States = new States();
   /** By agent: the breakers that are open. */
@@ -73,7 +73,7 @@ export class Runs {
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
     this.#work = work;
-    this.editions = new Editions(work.lines, work.options.partition !== undefined);
+    this.editions = new CanaryReleases(work.lines, work.options.partition !== undefined);
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
       budget,
@@ -95,7 +95,7 @@ export class Runs {
 
   get count(): number {
     let count = 0;
-    for (const line of this.#work.lines.values()) count += line.running;
+    for (const queue of this.#work.lines.values()) count += queue.running;
     return count;
   }
 
@@ -106,15 +106,15 @@ export class Runs {
     const { lines, items, keyLimits } = this.#work;
     this.#admitWaiting(now, out);
     const isIsolating = this.#startSuspect(context, out);
-    for (const line of lines.values()) {
-      const isPaused = this.budgets.isPaused(line.agent.name, now, out);
-      const hasPermit = line.agent.perKey && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
+    for (const queue of lines.values()) {
+      const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
+      const hasPermit = queue.agent.perKey && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
       if (!isIsolating)
-        for (let key; (key = line.begin(now, isPaused || this.#isHeldBack(line), hasPermit)) !== null;)
+        for (let key; (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;)
           this.start(items.get(key)!, context, out);
-      if (!line.breaker.isOpen && this.breakers.delete(line.agent.name)) out.put(BREAKER_TABLE, line.agent.name, null);
-      const wakesAt = line.wakesAt(now);
-      if (wakesAt > 0) out.timer(line.agent.name, wakesAt);
+      if (!queue.breaker.isOpen && this.breakers.delete(queue.agent.name)) out.put(BREAKER_TABLE, queue.agent.name, null);
+      const wakesAt = queue.wakesAt(now);
+      if (wakesAt > 0) out.timer(queue.agent.name, wakesAt);
     }
     if (this.budgets.hasChanged) out.timer(BUDGET_CHECK_TIMER, now);
   }
@@ -126,26 +126,26 @@ export class Runs {
     const work = this.#work;
     const { now } = context;
     const { record, message } = item;
-    const line = work.lineOf(item);
+    const queue = work.queueFor(item);
     if (record.awaitsCallees === true && work.cancellation.hasStoppingCallees(item)) {
-      line.end(item.key, 'unclear', now);
+      queue.end(item.key, 'unclear', now);
       work.keyLimits.release(item, now, out);
       return work.suspend(item, 'suspended');
     }
     if (message === null) return work.readMessage(item, out);
     if (record.awaitsCallees === true) record.awaitsCallees = undefined;
-    const { name, kind, timeoutMs, scopes, order } = line.agent;
-    const lane = work.laneOf(item);
-    const edition = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
-    if (edition !== record.edition) {
+    const { name, kind, timeoutMs, scopes, order } = queue.agent;
+    const lane = work.laneFor(item);
+    const version = record.compensating === true ? record.edition : this.editions.choose(item, order === 'all' ? item.id : lane);
+    if (version !== record.edition) {
       record.before = item.failures;
-      if (edition === undefined && this.editions.hasCanary(name)) this.#startOver(item, context, out);
+      if (version === undefined && this.editions.hasCanary(name)) this.#startOver(item, context, out);
     }
-    if (line.rate !== null) out.put(RATE_TABLE, name, line.rate.record(now));
+    if (queue.rate !== null) out.put(RATE_TABLE, name, queue.rate.record(now));
     work.keyLimits.started(item, now, out);
     if (record.log === undefined) record.now = now - work.waits.clockOffset;
     if (record.run === undefined && item.failures === 0) record.named = true;
-    record.edition = edition;
+    record.edition = version;
     record.running = true;
     record.from = now;
     record.wait = undefined;
@@ -158,12 +158,12 @@ export class Runs {
       now: record.now ?? now,
       attempt,
       run: record.run,
-      ...work.approvals.stateOf(item.id),
+      ...work.approvals.approvalState(item.id),
     };
-    if (edition !== undefined) payload.edition = edition;
+    if (version !== undefined) payload.edition = version;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
-    const caller = line.agent.isShard === true ? work.recovery.ownerOf(item) : undefined;
+    const caller = queue.agent.isShard === true ? work.recovery.callerKey(item) : undefined;
     // The time is needed because a chosen id can be reused.
     if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`;
     if (record.named === true) payload.named = true;
@@ -174,7 +174,7 @@ export class Runs {
     if (record.spends !== undefined) payload.spends = record.spends;
     if (record.resultId !== undefined || record.caller !== undefined || record.origin !== undefined) payload.hasResult = true;
     if (work.partition !== undefined && needsIsolation(item)) payload.isSuspect = true;
-    if (lane !== item.id && (this.states.isUsedBy(name) || line.agent.isMetered === true)) {
+    if (lane !== item.id && (this.states.isUsedBy(name) || queue.agent.isMetered === true)) {
       const { owner, former } = stateOwner(name, lane);
       payload.stateOf = owner;
       if (former !== undefined) payload.formerStateOf = former;
@@ -198,7 +198,7 @@ export class Runs {
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
-    if (report.do === 'discard') return work.recovery.discardLetter(report.letter, now, out);
+    if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
     if (report.do === 'compensates') return work.cancellation.noteCompensation(item.record.agent, out);
@@ -247,13 +247,13 @@ export class Runs {
         work.items.append(item, { is: 'returned', at: report.at }, out);
         return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
       case 'announce':
-        return work.items.append(item, { is: 'announced', ...operationOf(report), inputs: report.inputs }, out);
+        return work.items.append(item, { is: 'announced', ...operationIdentity(report), inputs: report.inputs }, out);
       case 'blame':
         return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
       case 'patch':
         return work.items.append(item, { is: 'patched', name: report.name }, out);
       case 'call':
-        if (work.lineOf(item).agent.kind === 'once') this.#blocking.add(item);
+        if (work.queueFor(item).agent.kind === 'once') this.#blocking.add(item);
         return work.call(item, report, context, out);
       case 'start':
         this.budgets.release(item.key, report.at, out);
@@ -276,10 +276,10 @@ export class Runs {
     const work = this.#work;
     const item = work.items.get(key);
     if (item === undefined) assert(false, `${key} ended but was never started`);
-    const { agent, breaker } = work.lineOf(item);
+    const { agent, breaker } = work.queueFor(item);
     const [wasOpen, attempt] = [breaker.isOpen, item.failures + 1];
     this.budgets.release(key, undefined, out);
-    this.#ended(item, outcome, context, out);
+    this.#applyOutcome(item, outcome, context, out);
     this.reserveForCalls(item, out);
     // A suspect is restarted without passing through its queue, so it keeps its per-key permit.
     if (item.record.crashes === undefined && !this.#paysForMembers(item)) work.keyLimits.release(item, context.now, out);
@@ -301,7 +301,7 @@ export class Runs {
       const { at, reserve } = record.caller!;
       if (reserve === undefined) continue;
       this.budgets.hold(item.record.agent, item.key, at, reserve, out);
-      if (item.record.allowance !== undefined) (item.reserved ??= new Map()).set(at, amountOf(reserve));
+      if (item.record.allowance !== undefined) (item.reserved ??= new Map()).set(at, toAmount(reserve));
     }
   }
 
@@ -310,13 +310,13 @@ export class Runs {
    */
   findShortage(key: string, wanted: Spend, now: Millis): string | null {
     const agent = key.slice(0, key.indexOf('/'));
-    const who = this.budgets.findShort(agent, wanted, now);
-    if (who !== undefined) return `the budget of the ${who === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
+    const accountName = this.budgets.findExhaustedAccount(agent, wanted, now);
+    if (accountName !== undefined) return `the budget of the ${accountName === WHOLE ? 'fleet' : `agent ${agent}`} is exhausted`;
     const { allowance, spentUsd = 0 } = this.#work.items.get(key)?.record ?? {};
-    if (allowance !== undefined && !covers(allowance, amountOf(wanted)))
+    if (allowance !== undefined && !covers(allowance, toAmount(wanted)))
       return `the budget of this key of the agent ${agent} is exhausted`;
-    const left = amountOf({ tokens: Infinity, usd: (this.#work.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
-    return covers(left, amountOf(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
+    const left = toAmount({ tokens: Infinity, usd: (this.#work.lines.get(agent)?.agent.maxCostUsd ?? Infinity) - spentUsd });
+    return covers(left, toAmount(wanted)) ? null : `the maxCostUsd of the agent ${agent} is exhausted`;
   }
 
   /**
@@ -329,11 +329,11 @@ export class Runs {
     return allowance !== undefined && this.#work.calls.openCallees(key).some(isPaid);
   }
 
-  #ended(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
+  #applyOutcome(item: Item, outcome: Outcome, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { record, key } = item;
     const { now } = context;
-    const line = work.lineOf(item);
+    const queue = work.queueFor(item);
     const staged = item.takeStaged(EMITTED) as unknown as Emitted[];
     const wasInherited = this.#inherited.delete(item);
     const wasPaused = this.#paused.delete(item);
@@ -343,45 +343,45 @@ export class Runs {
     work.suspects.remove(item);
     this.#blocking.delete(item);
     if (isStopping(item)) {
-      line.end(key, 'unclear', now);
+      queue.end(key, 'unclear', now);
       return work.cancellation.stopped(item, context, out);
     }
     const value = outcome.status === 'done' ? (outcome.value as RunOutcome) : null;
     record.trace = value?.trace ?? record.trace;
     // An at-most-once handler may have run, unless the host refused to start it.
-    const isSpent = line.agent.kind === 'once' && outcome.status !== 'refused';
+    const mayHaveRunOnce = queue.agent.kind === 'once' && outcome.status !== 'refused';
     // The outcome of a run that outlived a reload of the actor is only usable if it needs nothing that was kept in memory.
-    const isWhole = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
-    if (value !== null && ('interrupted' in value || (wasInherited && !isWhole))) {
-      if (!isSpent || 'interrupted' in value) return this.#interrupted(item, context, out);
-      line.end(key, 'unclear', now);
-      return this.#failed(item, { reason: 'unavailable', detail: 'the host reloaded while it was running' }, true, context, out);
+    const isSelfContained = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
+    if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
+      if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
+      queue.end(key, 'unclear', now);
+      return this.#handleFailure(item, { reason: 'unavailable', detail: 'the host reloaded while it was running' }, true, context, out);
     }
-    if (value === null && wasInherited && !isSpent) return this.#interrupted(item, context, out);
+    if (value === null && wasInherited && !mayHaveRunOnce) return this.#handleInterruption(item, context, out);
     if (outcome.status !== 'refused' && outcome.status !== 'cancelled') record.crashes = undefined;
-    const failed = (refusal: Refusal, isFinal = false): void => this.#failed(item, refusal, isFinal || isSpent, context, out);
+    const failed = (refusal: Refusal, isFinal = false): void => this.#handleFailure(item, refusal, isFinal || mayHaveRunOnce, context, out);
     // A failing canary must not open the breaker for the stable version.
     const fault = this.editions.isTrial(item) ? 'unclear' : 'failed';
     switch (outcome.status) {
       case 'done': {
-        if ('waiting' in value!) return this.#suspended(item, value, now, out);
-        const done = value as Said;
-        if (record.compensating === true) return this.#compensated(item, done, context, out);
+        if ('waiting' in value!) return this.#handleSuspension(item, value, now, out);
+        const done = value as Completed;
+        if (record.compensating === true) return this.#finishCompensation(item, done, context, out);
         const emitted = staged.length === 0 ? done.said : [...staged, ...done.said];
         const problem = this.#findInvalid(item, emitted, done);
-        line.end(key, problem === null ? 'worked' : fault, now);
-        return problem === null ? this.#done(item, emitted, done, context, out) : failed({ reason: 'invalid', detail: problem });
+        queue.end(key, problem === null ? 'worked' : fault, now);
+        return problem === null ? this.#complete(item, emitted, done, context, out) : failed({ reason: 'invalid', detail: problem });
       }
       case 'failed':
-        line.end(key, outcome.retryable ? fault : 'unclear', now);
+        queue.end(key, outcome.retryable ? fault : 'unclear', now);
         if (outcome.data !== undefined) record.failure = outcome.data as unknown as Failure;
         if (record.failure?.isMismatch === true && record.restartsOnMismatch === true) return this.#restart(item, context, out);
         return failed({ reason: 'unavailable', detail: outcome.detail }, !outcome.retryable);
       case 'timed-out':
-        line.end(key, fault, now);
+        queue.end(key, fault, now);
         return failed({ reason: 'timed-out', detail: outcome.detail });
       case 'unknown':
-        line.end(key, 'unclear', now);
+        queue.end(key, 'unclear', now);
         return failed(
           { reason: 'unavailable', detail: `${outcome.detail}; check whether it took effect, then retry or drop it` },
           true,
@@ -389,7 +389,7 @@ export class Runs {
       case 'cancelled':
       case 'refused': {
         if (outcome.status === 'refused' && outcome.ask !== undefined) {
-          line.end(key, 'unclear', now);
+          queue.end(key, 'unclear', now);
           return work.applyApproval(item, work.approvals.ask(record.agent, item.message!, outcome.ask, now, out), context, out);
         }
         const refusal: Refusal = outcome.status === 'refused' ? outcome.refusal : { reason: 'halted', detail: outcome.detail };
@@ -397,8 +397,8 @@ export class Runs {
         // person decides whether it still applies.
         const mayWait =
           (outcome.status === 'refused' && outcome.isFrozen === true) || work.contracts.get(record.type)!.risk !== 'gated';
-        const waits = !isSpent && refusal.reason === 'halted' && mayWait;
-        line.end(key, waits ? 'halted' : 'unclear', now);
+        const waits = !mayHaveRunOnce && refusal.reason === 'halted' && mayWait;
+        queue.end(key, waits ? 'halted' : 'unclear', now);
         if (!waits) return failed(refusal, refusal.reason !== 'overloaded');
         if (!wasPaused) work.event(item, 'paused', { detail: refusal.detail }, out);
         this.#paused.add(item);
@@ -412,7 +412,7 @@ export class Runs {
    * Returns whether the operation was failed.
    */
   #refuseOverCost(item: Item, report: Extract<Report, { do: 'admit' }>, out: ColdEffects): boolean {
-    const { name, maxCostUsd } = this.#work.lineOf(item).agent;
+    const { name, maxCostUsd } = this.#work.queueFor(item).agent;
     if (maxCostUsd === undefined || report.at >= COMPENSATIONS) return false;
     const [spent, wanted] = [item.record.spentUsd ?? 0, report.reserve?.usd ?? 0];
     if (this.budgets.fitsUnder(maxCostUsd - spent, item.key, report.at, wanted)) return false;
@@ -441,9 +441,9 @@ export class Runs {
     }
   }
 
-  #compensated(item: Item, { steps = [] }: Said, context: Context, out: ColdEffects): void {
+  #finishCompensation(item: Item, { steps = [] }: Completed, context: Context, out: ColdEffects): void {
     const work = this.#work;
-    work.lineOf(item).end(item.key, 'unclear', context.now);
+    work.queueFor(item).end(item.key, 'unclear', context.now);
     if (steps.length > 0)
       out.audit({ kind: 'decision', body: { agent: item.record.agent, message: item.id, compensated: steps } });
     work.waits.clear(item, context.now, out);
@@ -473,7 +473,7 @@ export class Runs {
 
   #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
     const { agent, user } = item.record;
-    const { owner } = stateOwner(agent, this.#work.laneOf(item));
+    const { owner } = stateOwner(agent, this.#work.laneFor(item));
     this.states.change(owner, change, parts, out);
     if (this.#work.hasUsers || user !== undefined) linkState(owner, user, out);
   }
@@ -484,7 +484,7 @@ export class Runs {
     if (item === undefined) return;
     const { tokens = 0, usd = 0 } = spend;
     this.#work.keyLimits.spend(item, spend, now, out);
-    if (this.#work.lineOf(item).agent.maxCostUsd !== undefined)
+    if (this.#work.queueFor(item).agent.maxCostUsd !== undefined)
       item.record.spentUsd = Math.round(((item.record.spentUsd ?? 0) + usd) * 1e9) / 1e9;
     const before = item.record.usage ?? { tokens: 0, usd: 0 };
     item.record.usage = { tokens: before.tokens + tokens, usd: Math.round((before.usd + usd) * 1e9) / 1e9 };
@@ -498,13 +498,13 @@ export class Runs {
     const work = this.#work;
     const { now } = context;
     const item = work.suspects.next(
-      (one) => work.lineOf(one).restsUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
+      (one) => work.queueFor(one).pausedUntil(now) === 0 && !this.budgets.isPaused(one.record.agent, now, out),
     );
     if (item === null) return work.suspects.isRunningAlone;
     // A suspect that must run alone waits until the other runs have ended. Gathers are exempt, because they wait for other
     // handlers.
     if (needsIsolation(item) && this.count > (work.lines.get(MESH_AGENT)?.running ?? 0)) return true;
-    if (work.lineOf(item).admit(item.key, now, false)) {
+    if (work.queueFor(item).admit(item.key, now, false)) {
       work.suspects.started(item);
       this.start(item, context, out);
     }
@@ -512,7 +512,7 @@ export class Runs {
   }
 
   /** Backpressure: an agent starts nothing while the queue of a downstream agent is full. */
-  #isHeldBack({ agent }: Line): boolean {
+  #isHeldBack({ agent }: AgentQueue): boolean {
     const { consumers, lines, partition } = this.#work;
     if (this.#blocking.size > 0) return false;
     if (partition?.isBacklogged === true && !isSystemAgent(agent.name)) return true;
@@ -530,21 +530,21 @@ export class Runs {
     item.record.spends = undefined;
   }
 
-  #interrupted(item: Item, context: Context, out: ColdEffects): void {
-    const line = this.#work.lineOf(item);
-    line.end(item.key, 'unclear', context.now);
-    const isCrash = this.#lastEnd !== 'closed' && line.agent.kind !== 'once' && line.agent.name !== MESH_AGENT;
-    const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', line.agent.retry.triesMax) : null;
+  #handleInterruption(item: Item, context: Context, out: ColdEffects): void {
+    const queue = this.#work.queueFor(item);
+    queue.end(item.key, 'unclear', context.now);
+    const isCrash = this.#lastEnd !== 'closed' && queue.agent.kind !== 'once' && queue.agent.name !== MESH_AGENT;
+    const refusal = isCrash ? countCrash(item, this.#lastEnd === 'alone', queue.agent.retry.triesMax) : null;
     if (refusal === null) return this.#work.requeue(item);
     item.record.crashes = undefined;
-    this.#failed(item, refusal, true, context, out);
+    this.#handleFailure(item, refusal, true, context, out);
   }
 
-  #suspended(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
+  #handleSuspension(item: Item, { waiting, seen, spends }: Suspended, now: Millis, out: ColdEffects): void {
     const work = this.#work;
     const { record } = item;
     // A step that waits for its next attempt, or for a budget, does not show that the agent works.
-    work.lineOf(item).end(item.key, waiting.some(({ kind }) => kind === 'step') ? 'unclear' : 'worked', now);
+    work.queueFor(item).end(item.key, waiting.some(({ kind }) => kind === 'step') ? 'unclear' : 'worked', now);
     record.spends = spends === 0 ? undefined : spends;
     if (item.endedAt > seen) {
       record.wait = 'resumed';
@@ -557,16 +557,16 @@ export class Runs {
     work.event(item, 'waiting', { detail: on.join(', ') }, out);
   }
 
-  #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Said): string | null {
+  #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Completed): string | null {
     const work = this.#work;
-    const { agent } = work.lineOf(item);
+    const { agent } = work.queueFor(item);
     for (const { type, data } of emitted) {
       const undeclared = findUndeclared(agent, type);
       if (undeclared !== null) return undeclared;
       const contract = work.contracts.get(type)!;
       if (!contract.check(data)) return `${agent.name} emitted an invalid ${type}: ${contract.explain(data).join('; ')}`;
     }
-    if (state === undefined || work.laneOf(item) !== item.id) return null;
+    if (state === undefined || work.laneFor(item) !== item.id) return null;
     return `${agent.name} set its state for a message without an ordering key: give the contract an orderingKey, or the agent order: 'all'`;
   }
 
@@ -574,21 +574,21 @@ export class Runs {
    * Completes an item. The completion, the new state and everything that was emitted go into one transaction. In the ledger
    * entry, `took` is the input's type and `said` the emitted types.
    */
-  #done(item: Item, emitted: readonly Emitted[], done: Said, context: Context, out: ColdEffects): void {
+  #complete(item: Item, emitted: readonly Emitted[], done: Completed, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now } = context;
     const { address, until } = work.options;
-    const { agent, correlation, edition, type: took, from, at } = item.record;
+    const { agent, correlation, edition, type: inputType, from, at } = item.record;
     this.editions.judge(item, now - from, true, now, out);
     if (done.state !== undefined) {
-      if (done.isFormerState === true) this.states.delete(stateOwner(agent, work.laneOf(item)).former!, done.stateParts!, out);
+      if (done.isFormerState === true) this.states.delete(stateOwner(agent, work.laneFor(item)).former!, done.stateParts!, out);
       this.#changeState(item, done.state, done.isFormerState === true ? 0 : (done.stateParts ?? 0), out);
     }
-    const said = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
+    const emittedTypes = emitted.slice(0, AUDITED_TYPES_MAX).map(({ type }) => type);
     const { trace } = item;
     const ids = sampledIds(trace);
-    const body: Record<string, Json> = { agent, took, message: item.id, said, tries: item.failures + 1, ...ids };
-    if (emitted.length > said.length) body['said_count'] = emitted.length;
+    const body: Record<string, Json> = { agent, took: inputType, message: item.id, said: emittedTypes, tries: item.failures + 1, ...ids };
+    if (emitted.length > emittedTypes.length) body['said_count'] = emitted.length;
     if (edition !== undefined) body['edition'] = edition;
     if (item.record.usage !== undefined) body['usage'] = item.record.usage;
     if (done.steps !== undefined) body['steps'] = done.steps;
@@ -597,15 +597,15 @@ export class Runs {
     work.event(item, 'completed', {}, out);
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
     work.finish(item, { value: done.result ?? null }, context, out);
-    const source = work.sourceOf(agent);
+    const source = work.agentAddress(agent);
     for (const { type, data, held } of emitted) {
       const contract = work.contracts.get(type)!;
       // A gated message goes to the host's policy gate, which allows it, trims it or makes it a dead letter. If it passes, it
       // comes back to this actor.
       if (contract.risk === 'gated') {
         this.gatedSent += 1;
-        const { user } = withUser({ data, correlation, ...userOf(item.record) }, contract);
-        if (user !== undefined && user !== item.record.user) link(user, 'cause', item.id, out);
+        const { user } = withUser({ data, correlation, ...pickUser(item.record) }, contract);
+        if (user !== undefined && user !== item.record.user) linkToUser(user, 'cause', item.id, out);
         work.partition?.spans.linger(correlation, now, out);
         const traceparent = packTrace(trace);
         const about = { correlation, causation: correlation, traceparent, session: userSession(item.record) };
@@ -621,9 +621,9 @@ export class Runs {
           causation: item.id,
           approvals: [],
           ...trace,
-          ...userOf(item.record),
+          ...pickUser(item.record),
         };
-        work.route(message, { from: agent, isHeld: held === true, options: inheritedBy(item) }, context, out);
+        work.route(message, { from: agent, isHeld: held === true, options: inheritedOptions(item) }, context, out);
       }
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
       if (input !== undefined) this.#measure(WHOLE, now - input.at, out);
@@ -632,11 +632,11 @@ export class Runs {
     this.#measure(agent, now - at, out);
   }
 
-  #failed(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
+  #handleFailure(item: Item, refusal: Refusal, isFinal: boolean, context: Context, out: ColdEffects): void {
     const work = this.#work;
     const { now, random } = context;
     const { record } = item;
-    const { agent } = work.lineOf(item);
+    const { agent } = work.queueFor(item);
     const { error, step, retryAfterMs = null } = record.failure ?? {};
     const failure = { failures: item.recentFailures + 1, now, deadline: Infinity, retryAfterMs };
     const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
@@ -646,7 +646,7 @@ export class Runs {
     if (isFault) this.editions.judge(item, null, isLast, now, out);
     const fallsBack = isLast && isFault && this.editions.isTrial(item) && agent.kind !== 'once' && record.cancelled === undefined;
     const mayReassign = agent.isShard === true && agent.kind !== 'once' && (!isFinal || record.failure?.isExhausted === true);
-    if (isLast && !fallsBack) return work.recovery.giveUp(item, refusal, context, out, mayReassign);
+    if (isLast && !fallsBack) return work.recovery.failPermanently(item, refusal, context, out, mayReassign);
     const about = { agent: agent.name, took: record.type, message: item.id, attempt: item.failures + 1 };
     const ids = sampledIds(item.trace);
     out.audit({
@@ -668,9 +668,9 @@ export class Runs {
     out.put('count', agent, this.#work.counters.add(agent, 'failed') as unknown as Json);
   }
 
-  #measure(who: string, ms: number, out: ColdEffects): void {
-    out.put('count', who, this.#work.counters.done(who, ms) as unknown as Json);
-    out.measure(`skein_flow_ms{class="${who}"}`, ms);
+  #measure(name: string, ms: number, out: ColdEffects): void {
+    out.put('count', name, this.#work.counters.done(name, ms) as unknown as Json);
+    out.measure(`skein_flow_ms{class="${name}"}`, ms);
   }
 }
 
@@ -680,7 +680,7 @@ function isStopping({ record }: Item): boolean {
 }
 
 /** Adds a failed attempt to the item's record. Only the first and the latest attempts keep their details. */
-function listFailure({ record }: Item, failure: Tried): void {
+function listFailure({ record }: Item, failure: FailedAttempt): void {
   const tries = [...record.tries, failure];
   const aged = tries.length - 1 - TRIES_DETAILED;
   if (aged >= TRIES_DETAILED / 2) tries[aged] = { ...tries[aged]!, detail: '' };

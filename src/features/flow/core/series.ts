@@ -49,7 +49,7 @@ export interface SeriesHead extends Pick<Sample, 'at' | 'latency'> {
 /** A latency histogram whose quantiles are accurate to 6.25 %. */
 export function latencySketch(entries: Histogram = []): QuantileSketch {
   const sketch = new QuantileSketch(3, 40);
-  for (const [bucket, count] of entries) sketch.take(bucket, count);
+  for (const [bucket, count] of entries) sketch.addBucket(bucket, count);
   return sketch;
 }
 

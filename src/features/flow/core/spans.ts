@@ -7,10 +7,10 @@
  * one only when the partition's work has ended. The root keeps the signals, and a partition in which a handler waits requests one
  * with a `want`.
  */
-import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Streams } from './streams.ts';
-import { LINGER_MS, namesSignal, type RemoteWaits } from './waits.ts';
+import { LINGER_MS, matchesSignal, type RemoteWaits } from './waits.ts';
 
 export const SPAN_TABLE = 'span';
 export const WANT_TABLE = 'want';
@@ -27,7 +27,7 @@ interface Span {
   heir?: number;
 }
 
-interface Want {
+interface SignalRequest {
   readonly id: Id;
   readonly from: number;
   readonly name: string;
@@ -36,8 +36,8 @@ interface Want {
 export class Spans implements RemoteWaits {
   readonly #self: number;
   readonly #streams: Streams;
-  readonly #spans = new PassingMap<string, Span>();
-  readonly #wants = new Map<string, Want[]>();
+  readonly #spans = new HighChurnMap<string, Span>();
+  readonly #wants = new Map<string, SignalRequest[]>();
   /** The spans that must not end before their timer fires. */
   readonly #lingering = new Set<string>();
   readonly #changed = new Set<string>();
@@ -55,7 +55,7 @@ export class Spans implements RemoteWaits {
   }
 
   loadWant(value: Json): void {
-    this.#keep(value as unknown as Want);
+    this.#keep(value as unknown as SignalRequest);
   }
 
   isOpen(id: string): boolean {
@@ -121,7 +121,7 @@ export class Spans implements RemoteWaits {
 
   pass(id: string, name: string, data: Json, out: Effects): boolean {
     const wants = this.#wants.get(id) ?? [];
-    const index = wants.findIndex((one) => namesSignal(name, one.name));
+    const index = wants.findIndex((one) => matchesSignal(name, one.name));
     if (index < 0 || !this.isOpen(id)) return false;
     const want = wants.splice(index, 1)[0]!;
     out.put(WANT_TABLE, wantKey(want), null);
@@ -153,7 +153,7 @@ export class Spans implements RemoteWaits {
    * Writes the spans that have changed, and ends those without work. Returns the id of each ended span and, at the root, its heir
    * if that is another partition.
    */
-  flush(hasItems: (id: string) => boolean, hasLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
+  flush(hasItems: (id: string) => boolean, hasDeadLetter: (id: string) => boolean, out: Effects): [Id, number | undefined][] {
     const ended: [Id, number | undefined][] = [];
     for (const id of this.#touched) {
       const span = this.#spans.get(id)!;
@@ -161,7 +161,7 @@ export class Spans implements RemoteWaits {
         if (this.#changed.has(id)) out.put(SPAN_TABLE, id, { ...span, sent: { ...span.sent } });
         continue;
       }
-      const heir = hasLetter(id) ? this.#self : span.heir;
+      const heir = hasDeadLetter(id) ? this.#self : span.heir;
       const release = { is: 'release', id: id as Id, ...(heir === undefined ? {} : { heir }) } as const;
       if (span.parent !== null) this.#streams.send(span.parent, release, out);
       for (const want of this.#wants.get(id) ?? []) out.put(WANT_TABLE, wantKey(want), null);
@@ -181,13 +181,13 @@ export class Spans implements RemoteWaits {
     this.#touched.add(id);
   }
 
-  #keep(want: Want): void {
+  #keep(want: SignalRequest): void {
     const wants = this.#wants.get(want.id);
     if (wants === undefined) this.#wants.set(want.id, [want]);
     else wants.push(want);
   }
 }
 
-function wantKey({ id, from, name }: Want): string {
+function wantKey({ id, from, name }: SignalRequest): string {
   return `${id}/${from}/${name}`;
 }

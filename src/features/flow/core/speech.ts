@@ -81,7 +81,7 @@ export interface Emitted {
 }
 
 /** The outcome of a handler that has returned. `said` are the messages that it emitted. */
-export interface Said {
+export interface Completed {
   readonly said: readonly Emitted[];
   /**
    * Emitted messages that precede those in `said`, and were sent to the actor in advance because of their size. A replay compares
@@ -116,7 +116,7 @@ export interface Interrupted {
 }
 
 /** The outcome of a run. Its `trace` context is stored as `ItemRecord.trace`. */
-export type RunOutcome = (Said | Suspended | Interrupted) & { readonly trace?: string };
+export type RunOutcome = (Completed | Suspended | Interrupted) & { readonly trace?: string };
 
 /** Why an agent may not emit this type, or null if it may. */
 export function findUndeclared({ name, says }: FlowAgent, type: string): string | null {

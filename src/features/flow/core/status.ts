@@ -11,7 +11,7 @@ import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { Release } from './canary.ts';
 import type { ItemRecord } from './items.ts';
-import { consumersOf, type FlowAgent, type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
+import { consumersByAgent, type FlowAgent, type FlowPlan, isSystemAgent, WHOLE } from './plan.ts';
 
 /** The counts of one agent, since its flow was first opened. */
 export interface Counts {
@@ -26,9 +26,9 @@ export interface Counts {
   readonly p50: number | null;
   readonly p95: number | null;
 }
-const LOOK_EVERY = 16; // quantiles are recomputed once per this many messages, because one message hardly moves them
+const QUANTILE_EVERY = 16; // quantiles are recomputed once per this many messages, because one message hardly moves them
 
-const NONE: Counts = { done: 0, failed: 0, given_up: 0, p50: null, p95: null };
+const NO_COUNTS: Counts = { done: 0, failed: 0, given_up: 0, p50: null, p95: null };
 
 export interface AgentStatus extends Counts {
   readonly name: string;
@@ -83,12 +83,12 @@ export interface OutlinedLimits extends Pick<FlowAgent, 'order' | 'rateLimit' | 
  * Builds the outline. Beyond `Outline` it has the contract types, from which the console draws the graph, and the encrypted
  * fields.
  */
-export function outlineOf(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
+export function buildOutline(title: string, { agents, takes, says }: FlowPlan, slo: number | null): Outline {
   const types = (contracts: FlowPlan['takes']): string[] =>
     contracts.flatMap(({ type }) => (type.startsWith('skein.') ? [] : [type]));
   const shown = agents.filter(({ name }) => !isSystemAgent(name));
   const contracts = [...takes, ...says, ...agents.flatMap((agent) => [...agent.takes, ...agent.says])];
-  const consumers = consumersOf(agents);
+  const consumers = consumersByAgent(agents);
   const limits = ({ name, order, rateLimit, perKey, scopes, atOnce: concurrency }: FlowAgent): object =>
     JSON.parse(JSON.stringify({ order, rateLimit, perKey, scopes, concurrency, downstream: consumers.get(name)!.downstream }));
   const outline = {
@@ -147,19 +147,19 @@ export const STATUS_TABLES: readonly string[] = [
 ];
 
 /** How many more inputs a queue accepts. Its last quarter is reserved for messages between agents. */
-export function placesLeft(size: number, waitingMax: number): number {
+export function inputCapacity(size: number, waitingMax: number): number {
   return Math.ceil((waitingMax * 3) / 4) - size;
 }
 
-export function statusOf({ agents, slo }: Outline, parts: StatusParts): FlowStatus {
+export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): FlowStatus {
   const { queues, counts, releases, approvals, budgets, breakers, outputs } = parts;
-  const { done, p50, p95 } = counts.get(WHOLE) ?? NONE;
+  const { done, p50, p95 } = counts.get(WHOLE) ?? NO_COUNTS;
   let pressed = false;
   const each = agents.map(({ name, waitingMax, slo: own }): AgentStatus => {
     const breaker = breakers.get(name);
     const { size, running, suspended, overBudget } = queues.get(name) ?? EMPTY;
     const awaitingApproval = Math.min(suspended, approvals.get(name) ?? 0);
-    pressed ||= placesLeft(size - suspended, waitingMax) <= 0;
+    pressed ||= inputCapacity(size - suspended, waitingMax) <= 0;
     return {
       name,
       waiting: size - running - suspended,
@@ -168,7 +168,7 @@ export function statusOf({ agents, slo }: Outline, parts: StatusParts): FlowStat
       awaitingApproval,
       ...(overBudget === 0 ? {} : { awaitingBudget: overBudget }),
       ...(breaker === undefined ? {} : { breaker }),
-      ...(counts.get(name) ?? NONE),
+      ...(counts.get(name) ?? NO_COUNTS),
       slo: own,
       release: releases.get(name) ?? null,
       budget: budgets.get(name) ?? null,
@@ -209,7 +209,7 @@ export function readStatus(records: Iterable<StoredRecord>): { readonly name: st
     else if (table === 'item' && (value as unknown as ItemRecord).remote === undefined) add(value as unknown as ItemRecord);
   if (outline === null) return null;
   const approvals = countWaiting(requests);
-  return { name: outline.name, status: statusOf(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }) };
+  return { name: outline.name, status: buildFlowStatus(outline, { queues, counts, releases, approvals, budgets, breakers, outputs }) };
 }
 
 /** Drops the record's message id, which is stored only so that an erasure can find it. */
@@ -223,27 +223,27 @@ export class Counters {
   readonly counts: Map<string, Counts> = new Map();
   readonly #times = new Map<string, QuantileSketch>();
 
-  load(who: string, value: Json): void {
-    this.counts.set(who, value as unknown as Counts);
+  load(name: string, value: Json): void {
+    this.counts.set(name, value as unknown as Counts);
   }
 
-  done(who: string, ms: Millis): Counts {
-    let times = this.#times.get(who);
-    if (times === undefined) this.#times.set(who, (times = new QuantileSketch(5, 32)));
+  done(name: string, ms: Millis): Counts {
+    let times = this.#times.get(name);
+    if (times === undefined) this.#times.set(name, (times = new QuantileSketch(5, 32)));
     times.add(ms);
-    const before = this.counts.get(who) ?? NONE;
+    const before = this.counts.get(name) ?? NO_COUNTS;
     const done = before.done + 1;
-    if (times.count > LOOK_EVERY && done % LOOK_EVERY !== 0) return this.#set(who, { ...before, done });
-    return this.#set(who, { ...before, done, p50: times.quantile(500_000), p95: times.quantile(950_000) });
+    if (times.count > QUANTILE_EVERY && done % QUANTILE_EVERY !== 0) return this.#set(name, { ...before, done });
+    return this.#set(name, { ...before, done, p50: times.quantile(500_000), p95: times.quantile(950_000) });
   }
 
-  add(who: string, what: 'failed' | 'given_up'): Counts {
-    const before = this.counts.get(who) ?? NONE;
-    return this.#set(who, { ...before, [what]: before[what] + 1 });
+  add(name: string, what: 'failed' | 'given_up'): Counts {
+    const before = this.counts.get(name) ?? NO_COUNTS;
+    return this.#set(name, { ...before, [what]: before[what] + 1 });
   }
 
-  #set(who: string, counts: Counts): Counts {
-    this.counts.set(who, counts);
+  #set(name: string, counts: Counts): Counts {
+    this.counts.set(name, counts);
     return counts;
   }
 }

@@ -5,12 +5,12 @@
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type StepEntry } from './steps.ts';
 
-export type Ended = Extract<StepEntry, { is: 'ended' }>;
+export type EndedEntry = Extract<StepEntry, { is: 'ended' }>;
 
 type Applied = Exclude<StepEntry, { is: 'wrote' }>;
 
 /** What the log says about one operation. */
-export interface Logged {
+export interface LoggedOperation {
   readonly at: number;
   readonly kind: OperationKind;
   readonly name: string;
@@ -35,9 +35,9 @@ export interface Logged {
 
 export class StepLog {
   /** The operations, by position. */
-  readonly operations: Map<number, Logged> = new Map();
+  readonly operations: Map<number, LoggedOperation> = new Map();
   /** The endings that the handler has not received, by position and in log order. */
-  readonly undelivered: Map<number, Ended> = new Map();
+  readonly undelivered: Map<number, EndedEntry> = new Map();
   readonly patches: Set<string> = new Set();
   /**
    * By part of the message's stream: the number of writes that the handler made outside steps. A rewind keeps these entries, so
@@ -82,9 +82,9 @@ export class StepLog {
 
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
-    const cut = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
-    if (cut < 0) return false;
-    entries.length = cut;
+    const firstDiscarded = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
+    if (firstDiscarded < 0) return false;
+    entries.length = firstDiscarded;
     this.operations.clear();
     this.undelivered.clear();
     this.patches.clear();
@@ -127,10 +127,10 @@ export class StepLog {
     }
   }
 
-  #record({ at, kind, name, branch = '' }: Operation): Logged {
+  #record({ at, kind, name, branch = '' }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
-    const logged: Logged = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
+    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
     this.operations.set(at, logged);
     this.hasNumbered ||= isNumbered(logged);
     if (known === undefined) this.#blamed = []; // a new operation shows that the handler has continued after those failures
@@ -146,7 +146,7 @@ export class StepLog {
     this.#blamed = [];
   }
 
-  #reopen(logged: Logged, state: 'void' | 'dormant'): void {
+  #reopen(logged: LoggedOperation, state: 'void' | 'dormant'): void {
     logged.state = state;
     logged.failures = 0;
     this.undelivered.delete(logged.at);

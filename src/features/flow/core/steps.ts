@@ -236,7 +236,7 @@ export function isNumbered({ branch = '' }: Operation): boolean {
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationOf({ at, kind, name, branch }: Operation): Operation {
+export function operationIdentity({ at, kind, name, branch }: Operation): Operation {
   return branch === undefined ? { at, kind, name } : { at, kind, name, branch };
 }
 

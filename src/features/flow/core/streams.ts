@@ -21,7 +21,7 @@ const BATCH_CHARS_MAX = 400_000;
  * What is tracked for an input: when it arrived (`at`), and how many of its messages went around a cycle of agents (`looped`)
  * since a timer last fired (`since`).
  */
-export interface Followed {
+export interface TrackedInput {
   readonly at: Millis;
   looped: number;
   since: Millis;
@@ -40,7 +40,7 @@ export interface MessageTransfer {
   /** For a call: the key of the calling item. */
   readonly owner?: string;
   readonly callers?: readonly string[];
-  readonly followed?: Readonly<Followed>;
+  readonly followed?: Readonly<TrackedInput>;
   readonly options?: InputOptions;
 }
 

@@ -28,11 +28,11 @@ export function writersPrefix(ownerHash: string): string {
   return `writer/${ownerHash}/`;
 }
 
-export function hashOfOwner(owner: string): string {
+export function hashStateOwner(owner: string): string {
   return sha256Hex(owner).slice(0, 40);
 }
 
-export function link(user: string, kind: LinkKind, name: string, out: Effects): void {
+export function linkToUser(user: string, kind: LinkKind, name: string, out: Effects): void {
   out.put(USER_TABLE, `${userPrefix(userHash(user))}${kind}/${name}`, true);
 }
 
@@ -42,12 +42,12 @@ export function link(user: string, kind: LinkKind, name: string, out: Effects): 
  */
 export function linkMessage(given: FlowMessage, { id, user, causation, correlation }: FlowMessage, out: Effects): void {
   if (user === undefined) return;
-  link(user, 'message', id, out);
-  if (given.user !== user && causation !== null) for (const cause of [causation, correlation]) link(user, 'cause', cause, out);
+  linkToUser(user, 'message', id, out);
+  if (given.user !== user && causation !== null) for (const cause of [causation, correlation]) linkToUser(user, 'cause', cause, out);
 }
 
 export function linkState(owner: string, user: string | undefined, out: Effects): void {
-  const hash = hashOfOwner(owner);
+  const hash = hashStateOwner(owner);
   out.put(USER_TABLE, writersPrefix(hash) + (user === undefined ? '-' : userHash(user)), true);
-  if (user !== undefined) link(user, 'state', hash, out);
+  if (user !== undefined) linkToUser(user, 'state', hash, out);
 }

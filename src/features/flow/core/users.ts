@@ -19,7 +19,7 @@ export function withUser<M extends Pick<FlowMessage, 'data' | 'correlation' | 'u
   return { ...message, user: userKey(typeof given === 'string' ? given : canonicalJson(given)) };
 }
 
-export function userOf({ user }: { readonly user?: string | undefined }): Pick<FlowMessage, 'user'> {
+export function pickUser({ user }: { readonly user?: string | undefined }): Pick<FlowMessage, 'user'> {
   return user === undefined ? {} : { user };
 }
 
@@ -28,6 +28,6 @@ export function userSession({ user }: { readonly user?: string | undefined }): s
   return user === undefined ? '' : SESSION_PREFIX + JSON.stringify(user);
 }
 
-export function userIn({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'user'> {
+export function userFromSession({ session }: Pick<Envelope, 'session'>): Pick<FlowMessage, 'user'> {
   return session.startsWith(SESSION_PREFIX) ? { user: JSON.parse(session.slice(SESSION_PREFIX.length)) as string } : {};
 }

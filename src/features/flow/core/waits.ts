@@ -5,11 +5,11 @@
  * An item is one message at one agent. Host time never goes backwards, so it runs ahead of the wall clock after that was set
  * back.
  */
-import { type Id, type Json, type Millis, PassingMap } from '../../../core/kernel/index.ts';
+import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
-import { type Operation, operationOf, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';
+import { type Operation, operationIdentity, type SignalState, type StepEntry, type StepRequest, type StoredError } from './steps.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
@@ -58,7 +58,7 @@ export interface WaitsOptions {
   /** Adds to the item's step log, and wakes the item if the entry lets it continue. */
   readonly append: (item: Item, entry: StepEntry, out: Effects) => void;
   /** Whether the message or input has a dead letter. Its signals are then kept for the retry. */
-  readonly hasLetterFor: (id: string) => boolean;
+  readonly hasDeadLetterFor: (id: string) => boolean;
   readonly remote: RemoteWaits | undefined;
   readonly wallClock: (() => number) | undefined;
 }
@@ -79,7 +79,7 @@ export class Waits {
   readonly #items: Items;
   readonly #options: WaitsOptions;
   /** The open waits, by the key of their item. */
-  readonly #waits = new PassingMap<string, Wait[]>();
+  readonly #waits = new HighChurnMap<string, Wait[]>();
   /** By agent: the waits for a budget with the keys of their items, the oldest first. */
   readonly #overBudget = new Map<string, Map<Wait, string>>();
   /** The buffered signals, oldest first, by the id that they were sent to. */
@@ -116,7 +116,7 @@ export class Waits {
 
   begin(item: Item, request: Extract<StepRequest, { do: 'wait' }>, now: Millis, out: Effects): void {
     const { kind, name, ms, date, rank } = request;
-    const operation = operationOf(request);
+    const operation = operationIdentity(request);
     const until = date ?? request.until ?? (ms === null ? null : now + ms);
     const signal = kind === 'signal' ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out)) : null;
     if (signal !== null) return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
@@ -140,16 +140,16 @@ export class Waits {
 
   /** Pauses an operation, which starts again at `until`. */
   pause(item: Item, operation: Operation, until: Millis, error: StoredError | undefined, out: Effects): void {
-    this.#items.append(item, { is: 'paused', ...operationOf(operation), until, ...(error === undefined ? {} : { error }) }, out);
-    this.#store(item, { ...operationOf(operation), until, isPause: true }, out);
+    this.#items.append(item, { is: 'paused', ...operationIdentity(operation), until, ...(error === undefined ? {} : { error }) }, out);
+    this.#store(item, { ...operationIdentity(operation), until, isPause: true }, out);
   }
 
   /** Pauses an operation until `admitWaiting` finds that it fits into the budgets. */
   awaitBudget(item: Item, operation: Operation, reserve: Spend | undefined, out: Effects): void {
-    this.#items.append(item, { is: 'paused', ...operationOf(operation) }, out);
+    this.#items.append(item, { is: 'paused', ...operationIdentity(operation) }, out);
     this.#store(
       item,
-      { ...operationOf(operation), until: null, isPause: true, ...(reserve === undefined ? {} : { reserve }) },
+      { ...operationIdentity(operation), until: null, isPause: true, ...(reserve === undefined ? {} : { reserve }) },
       out,
     );
   }
@@ -173,7 +173,7 @@ export class Waits {
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
-    if (!this.isOpen(id) && !(isReturned && this.#options.hasLetterFor(id))) return 'not-open';
+    if (!this.isOpen(id) && !(isReturned && this.#options.hasDeadLetterFor(id))) return 'not-open';
     const early = this.#early.get(id) ?? [];
     if (early.length >= EARLY_SIGNALS_MAX && !isReturned) return 'full';
     const last = isReturned
@@ -190,7 +190,7 @@ export class Waits {
     for (const item of this.#items.causedBy(id)) {
       let wait: Wait | undefined;
       for (const one of this.#waits.get(item.key) ?? [])
-        if (one.kind === 'signal' && (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) && namesSignal(name, one.name))
+        if (one.kind === 'signal' && (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) && matchesSignal(name, one.name))
           wait = one;
       if (wait === undefined) continue;
       this.#remove(item.key, wait, out);
@@ -203,7 +203,7 @@ export class Waits {
   /** Removes and returns the oldest buffered signal that matches a wait for `name`. */
   take(id: string, name: string, out: Effects): Signal | null {
     const early = this.#early.get(id) ?? [];
-    const index = early.findIndex((one) => namesSignal(one.name, name));
+    const index = early.findIndex((one) => matchesSignal(one.name, name));
     if (index < 0) return null;
     const signal = early.splice(index, 1)[0]!;
     if (early.length === 0) this.#early.delete(id);
@@ -229,7 +229,7 @@ export class Waits {
     };
   }
 
-  of({ key }: Item): MessageWait[] {
+  describeWaits({ key }: Item): MessageWait[] {
     return (this.#waits.get(key) ?? []).map((wait) => ({
       kind: wait.isPause === true ? (isForBudget(wait) ? 'budget' : 'retry') : wait.kind === 'sleep' ? 'sleep' : 'signal',
       name: wait.name,
@@ -251,7 +251,7 @@ export class Waits {
       return null;
     }
     this.#remove(key, wait, out);
-    this.#options.append(item, wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationOf(wait) }, out);
+    this.#options.append(item, wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationIdentity(wait) }, out);
     return item;
   }
 
@@ -285,7 +285,7 @@ export class Waits {
     else waits.push(wait);
     if (wait.until !== null) this.#arm(itemKey, wait, out);
     if (!isForBudget(wait)) return;
-    const agent = agentIn(itemKey);
+    const agent = itemAgent(itemKey);
     this.#overBudget.set(agent, (this.#overBudget.get(agent) ?? new Map<Wait, string>()).set(wait, itemKey));
   }
 
@@ -296,7 +296,7 @@ export class Waits {
   #receive(item: Item, wait: Wait, sentTo: string, value: Json, out: Effects): void {
     const deadline = wait.until === null ? {} : { until: wait.until };
     const direct = sentTo === item.record.correlation ? {} : ({ isDirect: true } as const);
-    this.#options.append(item, { is: 'ended', ...operationOf(wait), value, ...deadline, ...direct }, out);
+    this.#options.append(item, { is: 'ended', ...operationIdentity(wait), value, ...deadline, ...direct }, out);
   }
 
   #remove(itemKey: string, wait: Wait, out: Effects): void {
@@ -310,7 +310,7 @@ export class Waits {
     const key = waitKey(itemKey, wait);
     out.put(WAIT_TABLE, key, null);
     if (wait.until !== null) out.timer(WAIT_TIMER + key, null);
-    else if (isForBudget(wait)) this.#overBudget.get(agentIn(itemKey))!.delete(wait);
+    else if (isForBudget(wait)) this.#overBudget.get(itemAgent(itemKey))!.delete(wait);
   }
 
   #keep(signal: Signal): void {
@@ -320,7 +320,7 @@ export class Waits {
   }
 
   #dropSignals(id: string, out: Effects): void {
-    if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true || this.#options.hasLetterFor(id)) return;
+    if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true || this.#options.hasDeadLetterFor(id)) return;
     this.takeAll(id, out);
   }
 }
@@ -329,7 +329,7 @@ function isForBudget({ isPause, until }: Wait): boolean {
   return isPause === true && until === null;
 }
 
-function agentIn(itemKey: string): string {
+function itemAgent(itemKey: string): string {
   return itemKey.slice(0, itemKey.indexOf('/'));
 }
 
@@ -337,7 +337,7 @@ function agentIn(itemKey: string): string {
  * Whether the signal name `sent` matches `awaited`, either exactly or as the name within that contract type: `answer` matches
  * `shop.event.answer.v1`.
  */
-export function namesSignal(sent: string, awaited: string): boolean {
+export function matchesSignal(sent: string, awaited: string): boolean {
   return sent === awaited || sent === /^[^.]+\.[^.]+\.([^.]+)\.v\d+$/.exec(awaited)?.[1];
 }
 

@@ -9,10 +9,10 @@
  * `lines` are the agents' queues. In a cluster, a stand-in is a local item that waits for the result of an item in another
  * partition.
  */
-import { assert, type Id, type Json, type Millis, PassingMap, sha256Hex } from '../../../core/kernel/index.ts';
+import { assert, type Id, type Json, type Millis, HighChurnMap, sha256Hex } from '../../../core/kernel/index.ts';
 import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts';
 import { carryingBlobs, type Contract, type Refusal } from '../../../core/protocol/index.ts';
-import { Approvals, type Held, isHeld, OUTPUT_AGENT } from './approvals.ts';
+import { Approvals, type ApprovalOutcome, isHeld, OUTPUT_AGENT } from './approvals.ts';
 import { Archive } from './archive.ts';
 import type { Budget } from './budgets.ts';
 import { Calls, laneName } from './calls.ts';
@@ -21,29 +21,29 @@ import { Delays } from './delays.ts';
 import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './events.ts';
 import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
-import { KeyLimits, limitKeyOf } from './key-limits.ts';
-import { destinationOf, orderingKeyOf, placedWith } from './layout.ts';
+import { KeyLimits, hashLimitKey } from './key-limits.ts';
+import { destinationPartition, readOrderingKey, placementAgent } from './layout.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
-import { Line } from './line.ts';
+import { AgentQueue } from './line.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { CALL_AGENT, consumersOf, FLOW_ROOM, type FlowPlan, offerersOf, receivedTypes } from './plan.ts';
-import { failureOf, Recovery } from './recovery.ts';
+import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, offerersByType, receivedTypes } from './plan.ts';
+import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
 import type { FlowMessage } from './speech.ts';
 import { Counters } from './status.ts';
 import {
   type Ending,
   type Operation,
-  operationOf,
+  operationIdentity,
   type RepeatedCall,
   type StepEntry,
   type StepRequest,
   type StoredError,
 } from './steps.ts';
-import type { Followed } from './streams.ts';
+import type { TrackedInput } from './streams.ts';
 import { Suspects } from './suspects.ts';
-import { link, linkMessage } from './user-index.ts';
-import { userOf, withUser } from './users.ts';
+import { linkToUser, linkMessage } from './user-index.ts';
+import { pickUser, withUser } from './users.ts';
 import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
@@ -51,7 +51,7 @@ const LOOPED_MAX = 10_000; // messages that one input sends around a cycle of ag
 const FOLLOWED_MAX = 4_096; // the number of recent inputs for which that is counted
 const NO_OPTIONS: InputOptions = {};
 
-export interface FlowRoomOptions extends FlowPlan {
+export interface FlowActorOptions extends FlowPlan {
   /** The flow's name. Default: its address. */
   readonly title?: string;
   /** `host:<realm>/<host>` */
@@ -76,10 +76,10 @@ export interface FlowRoomOptions extends FlowPlan {
 }
 
 export class Workload implements Lifecycle {
-  readonly options: FlowRoomOptions;
+  readonly options: FlowActorOptions;
   readonly contracts: ReadonlyMap<string, Contract>;
-  readonly lines: ReadonlyMap<string, Line>;
-  readonly consumers: ReturnType<typeof consumersOf>;
+  readonly lines: ReadonlyMap<string, AgentQueue>;
+  readonly consumers: ReturnType<typeof consumersByAgent>;
   readonly items: Items;
   readonly waits: Waits;
   readonly calls: Calls;
@@ -94,50 +94,50 @@ export class Workload implements Lifecycle {
   readonly series: Series = new Series(this.counters);
   readonly partition: Partition | undefined;
   /** The arrival time and loop count of recent inputs, by id. */
-  readonly followed: PassingMap<Id, Followed> = new PassingMap();
+  readonly followed: HighChurnMap<Id, TrackedInput> = new HighChurnMap();
   /** The agents that offer each contract, by type. */
-  readonly offerers: ReturnType<typeof offerersOf>;
+  readonly offerers: ReturnType<typeof offerersByType>;
   /** Whether any contract has a `user` field. */
   readonly hasUsers: boolean;
-  readonly #takers = new Map<string, string[]>();
+  readonly #receivers = new Map<string, string[]>();
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
   onWithdrawn: (item: Item, out: Effects) => void = () => {};
   /** Called when an item no longer waits for a call for which it has reserved budget. */
   onReservedCallEnded: (caller: Item, at: number, out: Effects) => void = () => {};
 
-  constructor(options: FlowRoomOptions) {
+  constructor(options: FlowActorOptions) {
     const { agents } = options;
     this.options = options;
     const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
     this.hasUsers = used.some(({ user }) => user !== undefined);
-    this.lines = new Map(agents.map((agent) => [agent.name, new Line(agent, options.partition?.limits)]));
+    this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
-    this.consumers = consumersOf(agents);
+    this.consumers = consumersByAgent(agents);
     this.items = new Items(agents.map(({ name }) => name));
     this.waits = new Waits({
       items: this.items,
       append: (item, entry, out) => this.#append(item, entry, out),
-      hasLetterFor: (id) => this.recovery.retained.hasLetterFor(id),
+      hasDeadLetterFor: (id) => this.recovery.retained.hasDeadLetterFor(id),
       remote: this.partition?.spans,
       wallClock: options.wallClock,
     });
     this.calls = new Calls(this.items);
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
     this.approvals = new Approvals(options.address);
-    this.offerers = offerersOf(agents);
+    this.offerers = offerersByType(agents);
     for (const agent of agents)
-      for (const type of receivedTypes(agent)) this.#takers.set(type, [...(this.#takers.get(type) ?? []), agent.name]);
+      for (const type of receivedTypes(agent)) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent.name]);
   }
 
-  lineOf(item: Item): Line {
+  queueFor(item: Item): AgentQueue {
     return this.lines.get(item.record.agent)!;
   }
 
   /** The item's lane. Items of one lane run one after the other. An item without an ordering key has a lane of its own. */
-  laneOf(item: Item): string {
-    return this.lineOf(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
+  laneFor(item: Item): string {
+    return this.queueFor(item).agent.order === 'all' ? 'all' : (item.record.orderingKey ?? item.id);
   }
 
   offers(agent: string, type: string): boolean {
@@ -166,26 +166,26 @@ export class Workload implements Lifecycle {
     for (const item of items.toSorted((a, b) => rank(a) - rank(b) || a.record.order - b.record.order)) {
       const { record, key } = item;
       if (record.caller !== undefined) this.calls.add(item);
-      if (record.cancelled === true) this.cancellation.resume(item);
+      if (record.cancelled === true) this.cancellation.markCancelled(item);
       if (record.unsent === true) this.readMessage(item, out);
       if (record.delayed !== undefined) this.delays.restore(item, out);
       if (!isQueued(item)) continue;
-      const [line, lane] = [this.lineOf(item), this.laneOf(item)];
-      const isFirst = line.first(lane) === undefined;
-      line.add(key, lane, record.running ? 'running' : 'resting', now, record.priority);
+      const [queue, lane] = [this.queueFor(item), this.laneFor(item)];
+      const isFirst = queue.first(lane) === undefined;
+      queue.add(key, lane, record.running ? 'running' : 'resting', now, record.priority);
       if (record.running) continue;
-      if (record.permit === 'asked') line.suspended += 1;
+      if (record.permit === 'asked') queue.suspended += 1;
       else if (record.refusal !== undefined) this.readMessage(item, out);
       else if (!isFirst) record.wait = undefined; // the agent's `order` has changed: it runs again in its turn
       else if (record.wait === 'suspended' || (record.wait === 'approval' && this.approvals.isWaiting(record.agent, item.id))) {
-        line.suspended += 1;
-        if (record.overBudget === true) line.overBudget += 1;
+        queue.suspended += 1;
+        if (record.overBudget === true) queue.overBudget += 1;
       } else if (record.from > now) out.timer(key, record.from);
       else this.requeue(item);
     }
   }
 
-  follow(correlation: Id, at: Millis): Followed {
+  trackInput(correlation: Id, at: Millis): TrackedInput {
     const known = this.followed.get(correlation);
     if (known !== undefined) return known;
     const input = { at, looped: 0, since: 0 };
@@ -203,11 +203,11 @@ export class Workload implements Lifecycle {
     const message = withUser(given, this.contracts.get(given.type) ?? {});
     linkMessage(given, message, out);
     const { from, only, resultId, inputKey, options } = route;
-    for (const agent of only === undefined ? (this.#takers.get(message.type) ?? []) : [only]) {
+    for (const agent of only === undefined ? (this.#receivers.get(message.type) ?? []) : [only]) {
       if (this.items.get(`${agent}/${message.id}`) !== undefined) continue; // an ephemeral message that arrived twice
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
-      if (refusal !== null) this.recovery.bury(agent, message, refusal, null, context, out);
+      if (refusal !== null) this.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
       else if (only !== undefined || !this.#forward(agent, message, route, context.now, out))
         this.accept(agent, message, options, only === undefined, context, out).record.resultId = resultId;
       const item = inputKey === undefined ? undefined : this.items.get(`${agent}/${message.id}`);
@@ -252,7 +252,7 @@ export class Workload implements Lifecycle {
   }
 
   enqueue(item: Item, now: Millis): Item {
-    this.lineOf(item).add(item.key, this.laneOf(item), 'waiting', now, item.record.priority);
+    this.queueFor(item).add(item.key, this.laneFor(item), 'waiting', now, item.record.priority);
     return item;
   }
 
@@ -265,11 +265,11 @@ export class Workload implements Lifecycle {
     const { agent } = parent.record;
     const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
     const id = (hex(now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
-    const about = { source: this.sourceOf(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
-    this.follow(id, now);
+    const about = { source: this.agentAddress(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
+    this.trackInput(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
-    this.route({ id, type, data, ...about, ...parent.trace, ...userOf(parent.record) }, { resultId: id, options }, context, out);
+    this.route({ id, type, data, ...about, ...parent.trace, ...pickUser(parent.record) }, { resultId: id, options }, context, out);
   }
 
   publish(message: FlowMessage, out: ColdEffects): void {
@@ -280,19 +280,19 @@ export class Workload implements Lifecycle {
   requeue(item: Item): void {
     const { record } = item;
     if (record.wait === 'approval') record.wait = undefined;
-    if (this.lineOf(item).first(this.laneOf(item)) !== item.key) return; // the agent's `order` has changed
+    if (this.queueFor(item).first(this.laneFor(item)) !== item.key) return; // the agent's `order` has changed
     if (record.crashes !== undefined) this.suspects.add(item);
-    else if (record.compensating === true) this.lineOf(item).cleanUp(item.key);
-    else if (record.wait === 'resumed') this.lineOf(item).resume(item.key);
-    else this.lineOf(item).again(item.key, item.recentFailures);
+    else if (record.compensating === true) this.queueFor(item).queueCompensation(item.key);
+    else if (record.wait === 'resumed') this.queueFor(item).resume(item.key);
+    else this.queueFor(item).requeue(item.key, item.recentFailures);
   }
 
   /** Removes an item that is not running from the queues, timers and permits that would start it. */
   withdraw(item: Item, now: Millis, out: Effects): void {
     const { record, key } = item;
-    const line = this.lineOf(item);
-    if (line.isRunning(key)) line.end(key, 'unclear', now); // it had a slot while its message was being read
-    if (isQueued(item) && record.wait !== 'suspended') line.withdraw(key);
+    const queue = this.queueFor(item);
+    if (queue.isRunning(key)) queue.end(key, 'unclear', now); // it had a slot while its message was being read
+    if (isQueued(item) && record.wait !== 'suspended') queue.withdraw(key);
     if (record.from > now || item.failures > 0) out.timer(key, null);
     this.suspects.remove(item);
     this.keyLimits.release(item, now, out);
@@ -308,19 +308,19 @@ export class Workload implements Lifecycle {
   // ---- other partitions ---------------------------------------------------------------------------------------------
 
   /** Sends the message of a stand-in to its partition. If the message is not in memory, this is called again once it is. */
-  delegate(standIn: Item, out: ColdEffects, options: InputOptions | undefined = inheritedBy(standIn)): void {
+  delegate(standIn: Item, out: ColdEffects, options: InputOptions | undefined = inheritedOptions(standIn)): void {
     const { record, message } = standIn;
     record.unsent = message === null ? true : undefined;
     this.items.save(standIn);
     if (message === null) return this.readMessage(standIn, out);
     const caller = this.items.get(record.caller?.key ?? '');
     const callers =
-      caller === undefined ? {} : { owner: caller.key, callers: this.calls.chainOf(caller, (one) => this.laneOf(one)) };
+      caller === undefined ? {} : { owner: caller.key, callers: this.calls.callerChain(caller, (one) => this.laneFor(one)) };
     const about = {
       agent: record.agent,
       isAwaited: true,
       ...callers,
-      ...this.#followedOf(message),
+      ...this.#trackingFields(message),
       ...(options && { options }),
     } as const;
     this.partition!.forward(record.remote!, message, about, out);
@@ -331,11 +331,11 @@ export class Workload implements Lifecycle {
   #forward(agent: string, message: FlowMessage, { resultId, options }: Route, now: Millis, out: ColdEffects): boolean {
     if (this.partition === undefined) return false;
     const { type, data, id } = message;
-    const place = placedWith(this.lines.get(agent)!.agent, type, data);
-    const to = this.#elsewhere(agent, orderingKeyOf(this.contracts.get(type)!, data), id, place);
+    const place = placementAgent(this.lines.get(agent)!.agent, type, data);
+    const to = this.#remotePartition(agent, readOrderingKey(this.contracts.get(type)!, data), id, place);
     if (to === undefined) return false;
     if (resultId === undefined)
-      this.partition.forward(to, message, { agent, ...this.#followedOf(message), ...(options && { options }) }, out);
+      this.partition.forward(to, message, { agent, ...this.#trackingFields(message), ...(options && { options }) }, out);
     else {
       const standIn = this.#add(agent, message, now, out);
       standIn.record.resultId = resultId;
@@ -346,15 +346,15 @@ export class Workload implements Lifecycle {
   }
 
   /** The partition that handles a message, or undefined if that is this partition. */
-  #elsewhere(agent: string, orderingKey: string | undefined, id: Id, name: string = agent): number | undefined {
+  #remotePartition(agent: string, orderingKey: string | undefined, id: Id, name: string = agent): number | undefined {
     const { partition } = this;
     if (partition === undefined) return undefined;
     const { order } = this.lines.get(agent)!.agent;
-    const to = destinationOf(partition.layout, { name, order }, orderingKey, id, partition.number);
+    const to = destinationPartition(partition.layout, { name, order }, orderingKey, id, partition.number);
     return to === partition.number ? undefined : to;
   }
 
-  #followedOf({ correlation }: FlowMessage): { readonly followed?: Followed } {
+  #trackingFields({ correlation }: FlowMessage): { readonly followed?: TrackedInput } {
     const followed = this.followed.get(correlation);
     return followed === undefined ? {} : { followed: { ...followed } };
   }
@@ -362,13 +362,13 @@ export class Workload implements Lifecycle {
   // ---- waits and calls ----------------------------------------------------------------------------------------------
 
   suspend(item: Item, wait: 'suspended' | 'approval'): void {
-    const line = this.lineOf(item);
+    const queue = this.queueFor(item);
     item.record.wait = wait;
     item.message = null;
-    line.suspended += 1;
+    queue.suspended += 1;
     if (this.waits.isOverBudget(item)) {
       item.record.overBudget = true;
-      line.overBudget += 1;
+      queue.overBudget += 1;
     }
     this.items.save(item);
   }
@@ -382,38 +382,38 @@ export class Workload implements Lifecycle {
   }
 
   endOperation(item: Item, operation: Operation, ending: Ending, out: Effects): void {
-    this.#append(item, { is: 'ended', ...operationOf(operation), ...ending }, out);
+    this.#append(item, { is: 'ended', ...operationIdentity(operation), ...ending }, out);
   }
 
   /** Applies the outcome of an approval request to an item that is not running. */
-  applyApproval(item: Item, held: Held, context: Context, out: ColdEffects): void {
+  applyApproval(item: Item, held: ApprovalOutcome, context: Context, out: ColdEffects): void {
     this.#unsuspend(item);
     if (held === 'wait') {
       this.suspend(item, 'approval');
       this.event(item, 'paused', { detail: 'it waits for approval' }, out);
     } else if (held === 'start') this.requeue(item);
-    else if (!this.recovery.decline(item, held, context, out)) this.recovery.giveUp(item, held, context, out);
+    else if (!this.recovery.decline(item, held, context, out)) this.recovery.failPermanently(item, held, context, out);
   }
 
   /** Starts a `call` or `callAll`. The caller has sent the arguments before, with `stage` requests. */
   call(caller: Item, request: Extract<StepRequest, { do: 'call' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
     const { at, kind, name, type = name, concurrency, reserve } = request;
-    const operation = operationOf(request);
+    const operation = operationIdentity(request);
     const { correlation } = caller.record;
     const agent = request.to ?? this.offerers.get(type)![0]!;
     const list = caller.takeStaged(at);
     if (!this.offers(agent, type)) {
-      const error = failureOf(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
+      const error = handlerFailure(agent, type, { reason: 'not-found', detail: 'it no longer offers this contract' });
       return this.endOperation(caller, operation, { error: { ...error, fields: { mayReassign: true } } }, out);
     }
     const loop = this.calls.isRecursive(caller, agent) ? this.#countLoop(correlation, type, agent, now) : null;
-    if (loop !== null) return this.endOperation(caller, operation, { error: failureOf(agent, type, loop) }, out);
+    if (loop !== null) return this.endOperation(caller, operation, { error: handlerFailure(agent, type, loop) }, out);
     if (list.length === 0) return this.endOperation(caller, operation, {}, out);
     this.items.append(caller, { is: 'begun', ...operation }, out);
     // A request that the broker passes on to a shard keeps its sender, so that policies apply to the agent that made it.
     const { source, time } =
-      request.to === undefined ? { source: this.sourceOf(caller.record.agent), time: now } : caller.message!;
+      request.to === undefined ? { source: this.agentAddress(caller.record.agent), time: now } : caller.message!;
     const about = {
       source,
       time,
@@ -421,7 +421,7 @@ export class Workload implements Lifecycle {
       causation: caller.id,
       approvals: [],
       ...caller.trace,
-      ...userOf(caller.record),
+      ...pickUser(caller.record),
     };
     for (const [place, staged] of list.entries()) {
       const { index, data, id } =
@@ -434,7 +434,7 @@ export class Workload implements Lifecycle {
           ? { key: caller.key, at, ...(name !== type && { name }), ...(reserve && { reserve }) }
           : { key: caller.key, at, index };
       if (open === undefined && caller.record.priority !== undefined) callee.record.priority = caller.record.priority;
-      const neighbour = placedWith(this.lineOf(callee).agent, type, data);
+      const neighbour = placementAgent(this.queueFor(callee).agent, type, data);
       if (neighbour !== undefined) callee.record.placedWith = neighbour;
       if (open === undefined) callee.record.deferred = true;
       else this.recovery.adopt(open, context, out);
@@ -457,8 +457,8 @@ export class Workload implements Lifecycle {
     return callees;
   }
 
-  sourceOf(agent: string): string {
-    return `${this.options.address}/${FLOW_ROOM}/${agent}`;
+  agentAddress(agent: string): string {
+    return `${this.options.address}/${FLOW_ACTOR}/${agent}`;
   }
 
   /** Queues the next deferred callee. Returns false if that would deadlock, which fails the whole operation. */
@@ -469,12 +469,12 @@ export class Workload implements Lifecycle {
     const blocker = this.#findBlocker(caller, callee);
     if (blocker !== null) {
       const { agent, type } = record;
-      const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneOf(callee).slice(0, 200)} in order, and ${blocker} waits for this caller; use another key, or emit the message`;
+      const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneFor(callee).slice(0, 200)} in order, and ${blocker} waits for this caller; use another key, or emit the message`;
       this.#failCall(caller, operation, { kind: 'deadlock', message }, context, out);
       return false;
     }
     record.deferred = undefined;
-    record.remote = this.#elsewhere(record.agent, record.orderingKey, callee.id, record.placedWith);
+    record.remote = this.#remotePartition(record.agent, record.orderingKey, callee.id, record.placedWith);
     const ending = this.recovery.adopt(callee, context, out);
     if (ending !== undefined) {
       record.deferred = true; // so that `finish` does not look for it in a queue
@@ -486,13 +486,13 @@ export class Workload implements Lifecycle {
 
   /** Detects a deadlock. Describes the message that the callee would wait for, if that in turn waits for the caller. */
   #findBlocker(caller: Item, callee: Item): string | null {
-    const firstInLane = (item: Item): Item | undefined => this.items.get(this.lineOf(item).first(this.laneOf(item)) ?? '');
+    const firstInLane = (item: Item): Item | undefined => this.items.get(this.queueFor(item).first(this.laneFor(item)) ?? '');
     const first = firstInLane(callee);
     const isQueuedBehind = (item: Item): Item | undefined => (isQueued(item) ? firstInLane(item) : undefined);
     if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind)) return `its message ${first.id}`;
-    const lane = this.laneOf(callee);
+    const lane = this.laneFor(callee);
     if (this.partition === undefined || lane === callee.id) return null;
-    const chain = this.calls.chainOf(caller, (one) => this.laneOf(one));
+    const chain = this.calls.callerChain(caller, (one) => this.laneFor(one));
     return chain.includes(laneName(callee.record.agent, lane)) ? 'its message with that key' : null;
   }
 
@@ -547,7 +547,7 @@ export class Workload implements Lifecycle {
     this.dropOperations(item, context, out);
     this.recovery.finished(item, ending, out);
     this.remove(item, false, context.now, out);
-    this.passOn(item, ending, context, out);
+    this.reportEnding(item, ending, context, out);
   }
 
   dropOperations(item: Item, context: Context, out: ColdEffects): void {
@@ -559,7 +559,7 @@ export class Workload implements Lifecycle {
   remove(item: Item, isRetained: boolean, now: Millis, out: ColdEffects): void {
     this.#unsuspend(item);
     this.keyLimits.release(item, now, out);
-    if (isQueued(item)) this.lineOf(item).remove(this.laneOf(item), item.key);
+    if (isQueued(item)) this.queueFor(item).remove(this.laneFor(item), item.key);
     if (item.record.delayed !== undefined) this.delays.release(item);
     if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out);
     this.partition?.spans.touch(item.record.correlation);
@@ -567,7 +567,7 @@ export class Workload implements Lifecycle {
     this.items.remove(item, isRetained, out);
     this.suspects.remove(item);
     this.cancellation.removed(item);
-    this.approvals.release(item.id, () => this.items.ofMessage(item.id).length > 0, out);
+    this.approvals.release(item.id, () => this.items.forMessage(item.id).length > 0, out);
   }
 
   event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void {
@@ -580,7 +580,7 @@ export class Workload implements Lifecycle {
   }
 
   /** Reports how the item ended, once, to its caller, its stand-in, and the stored result and view. */
-  passOn(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
+  reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
     const { resultId, agent, type } = record;
     if (record.view !== undefined) storeEndedView(item, ending, this.offers(agent, type), out);
@@ -589,9 +589,9 @@ export class Workload implements Lifecycle {
     record.origin = undefined;
     if (resultId === undefined) return;
     record.resultId = undefined;
-    const takers = this.#takers.get(type) ?? [];
-    const isOnly = takers.length === 1;
-    const isLast = isOnly || takers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
+    const receivers = this.#receivers.get(type) ?? [];
+    const isOnly = receivers.length === 1;
+    const isLast = isOnly || receivers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
     const isOffered = this.offers(agent, type);
     const place = record.remote === undefined ? null : { remote: record.remote };
     this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly, ...place }, context.now, out);
@@ -601,19 +601,19 @@ export class Workload implements Lifecycle {
     const contract = this.contracts.get(given.type)!;
     const message = withUser(given, contract);
     const item = this.items.add(agent, message, contract, now, out);
-    const { perKey, isMetered } = this.lineOf(item).agent;
+    const { perKey, isMetered } = this.queueFor(item).agent;
     linkMessage(given, message, out);
-    if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) link(message.user, 'agent', agent, out);
-    if (perKey !== undefined) item.record.limitKey = limitKeyOf(perKey, message);
+    if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) linkToUser(message.user, 'agent', agent, out);
+    if (perKey !== undefined) item.record.limitKey = hashLimitKey(perKey, message);
     return item;
   }
 
   #unsuspend(item: Item): void {
     const { record } = item;
     if (record.wait !== 'suspended' && record.wait !== 'approval') return;
-    this.lineOf(item).suspended -= 1;
+    this.queueFor(item).suspended -= 1;
     if (record.overBudget === true) {
-      this.lineOf(item).overBudget -= 1;
+      this.queueFor(item).overBudget -= 1;
       record.overBudget = undefined;
     }
     record.wait = undefined;
@@ -621,7 +621,7 @@ export class Workload implements Lifecycle {
   }
 
   #countLoop(correlation: Id, type: string, agent: string, now: Millis): Refusal | null {
-    if ((this.follow(correlation, now).looped += 1) <= LOOPED_MAX) return null;
+    if ((this.trackInput(correlation, now).looped += 1) <= LOOPED_MAX) return null;
     const detail = `one input caused more than ${LOOPED_MAX} messages in a cycle, most recently ${type} for ${agent}: check the agents for a loop`;
     return { reason: 'over-budget', detail };
   }
@@ -633,6 +633,6 @@ function isQueued({ record }: Item): boolean {
 }
 
 /** The options that the item's emitted messages and calls inherit. */
-export function inheritedBy({ record: { priority } }: Item): InputOptions | undefined {
+export function inheritedOptions({ record: { priority } }: Item): InputOptions | undefined {
   return priority === undefined ? undefined : { priority };
 }

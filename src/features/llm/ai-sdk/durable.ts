@@ -73,7 +73,7 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
       }
-      return await calls.tool(call, how.abortSignal, (abortSignal) => last(execute.call(tool, input, { ...how, abortSignal })));
+      return await calls.tool(call, how.abortSignal, (abortSignal) => finalOutput(execute.call(tool, input, { ...how, abortSignal })));
     };
     return { ...tool, execute: run } as ToolSet[string];
   };
@@ -133,7 +133,7 @@ async function askApplication(own: ToolApproval, query: ApprovalQuery): Promise<
 }
 
 /** Returns a tool's final output. A tool may yield preliminary outputs first. */
-async function last(returned: unknown): Promise<unknown> {
+async function finalOutput(returned: unknown): Promise<unknown> {
   if (typeof (returned as Partial<AsyncIterable<unknown>> | null)?.[Symbol.asyncIterator] !== 'function') return returned;
   let output: unknown;
   for await (output of returned as AsyncIterable<unknown>);

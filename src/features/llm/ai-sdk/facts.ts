@@ -20,7 +20,7 @@ If the fact has one value at a time, such as an employer or an address, name it 
 
 const nullable = { type: ['string', 'null'] };
 const FACT = { text: { type: 'string' }, subject: nullable, value: nullable, since: nullable };
-const SCHEMA = closed({ facts: { type: 'array', items: closed(FACT) } });
+const SCHEMA = strictObjectSchema({ facts: { type: 'array', items: strictObjectSchema(FACT) } });
 
 interface Extracted {
   readonly text: string;
@@ -52,21 +52,21 @@ export async function learnFacts(
   checkArgument('learnFacts', 'conversation', conversation, typeof conversation === 'string' ? is.string : is.listOf(is.object));
   checkArgument('learnFacts', 'options', options, is.object);
   const { model, instructions = INSTRUCTIONS, ...how } = options;
-  const said = typeof conversation === 'string' ? conversation : conversation.flatMap(lineOf).join('\n');
-  if (said.trim() === '') return [];
+  const transcript = typeof conversation === 'string' ? conversation : conversation.flatMap(transcriptLines).join('\n');
+  if (transcript.trim() === '') return [];
   const { time } = ctx.message;
   // Also recall without a query, because a new value of a fact often shares no word with the old one.
-  const related = await ctx.recall({ text: said.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: KNOWN_MAX });
+  const related = await ctx.recall({ text: transcript.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: KNOWN_MAX });
   const known = new Map(
     [...related, ...(await ctx.recall({ limit: KNOWN_MAX }))].map(({ text, subject }) => [text, { text, subject }]),
   );
   const { output } = await sdk().generateText({
     ...durable(ctx, { model }, { ...how, stream: false }),
     instructions,
-    prompt: JSON.stringify({ today: new Date(time).toISOString().slice(0, 10), known: [...known.values()], conversation: said }),
+    prompt: JSON.stringify({ today: new Date(time).toISOString().slice(0, 10), known: [...known.values()], conversation: transcript }),
     output: sdk().Output.object({ schema: sdk().jsonSchema<{ readonly facts?: readonly Extracted[] }>(SCHEMA) }),
   });
-  const facts = Array.isArray(output?.facts) ? output.facts.map((one: Extracted) => requestOf(one, time)) : null;
+  const facts = Array.isArray(output?.facts) ? output.facts.map((one: Extracted) => toLearnRequest(one, time)) : null;
   if (facts?.every((one) => memory.LearnIntent.check(one)) !== true)
     throw new NonRetryableError('learnFacts: the model did not return a valid list of facts');
   const fresh = facts.filter(({ text }) => !known.has(text));
@@ -74,7 +74,7 @@ export async function learnFacts(
   return fresh;
 }
 
-function requestOf(fact: Extracted | null, now: number): memory.LearnRequest {
+function toLearnRequest(fact: Extracted | null, now: number): memory.LearnRequest {
   const { text = '', subject, value, since } = fact ?? {};
   if (!subject || !value) return { text, status: 'inferred' };
   const from = Date.parse(since ?? '');
@@ -88,13 +88,13 @@ function requestOf(fact: Extracted | null, now: number): memory.LearnRequest {
   };
 }
 
-function lineOf({ role, content }: ModelMessage): string[] {
+function transcriptLines({ role, content }: ModelMessage): string[] {
   if (role !== 'user' && role !== 'assistant') return [];
   const parts = typeof content === 'string' ? [content] : content.flatMap((part) => (part.type === 'text' ? [part.text] : []));
   return parts.map((text) => `${role}: ${text}`);
 }
 
 /** A JSON Schema for an object with exactly these properties. */
-function closed(properties: object): object {
+function strictObjectSchema(properties: object): object {
   return { type: 'object', properties, required: Object.keys(properties), additionalProperties: false };
 }

@@ -3,7 +3,7 @@
  * without its request.
  */
 import type { LanguageModel, wrapLanguageModel } from 'ai';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
 import { sdk } from './sdk.ts';
 
@@ -40,7 +40,7 @@ export function durableModel(calls: DurableCalls, given: LanguageModel): Languag
 
 async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {
   const output = await model.doGenerate(params);
-  await Promise.all(output.content.flatMap(chunksOf).map((chunk) => attempt.write(chunk)));
+  await Promise.all(output.content.flatMap(toStreamChunks).map((chunk) => attempt.write(chunk)));
   return output;
 }
 
@@ -48,7 +48,7 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
   const { stream } = await model.doStream(params);
   const content: Content[] = [];
   const blocks = new Map<string, Block>();
-  const blockOf = (type: Block['type'], id: string, providerMetadata: Block['providerMetadata'], isNew = false): Block => {
+  const getBlock = (type: Block['type'], id: string, providerMetadata: Block['providerMetadata'], isNew = false): Block => {
     let block = isNew ? undefined : blocks.get(type + id);
     if (block === undefined) {
       block = { type, text: '' } as Block;
@@ -65,21 +65,21 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
     switch (part.type) {
       case 'text-start':
       case 'reasoning-start':
-        blockOf(part.type === 'text-start' ? 'text' : 'reasoning', part.id, part.providerMetadata, true);
+        getBlock(part.type === 'text-start' ? 'text' : 'reasoning', part.id, part.providerMetadata, true);
         break;
       case 'text-delta':
-        blockOf('text', part.id, part.providerMetadata).text += part.delta;
+        getBlock('text', part.id, part.providerMetadata).text += part.delta;
         await attempt.write(part.delta);
         break;
       case 'reasoning-delta':
-        blockOf('reasoning', part.id, part.providerMetadata).text += part.delta;
+        getBlock('reasoning', part.id, part.providerMetadata).text += part.delta;
         await attempt.write({ type: 'reasoning-delta', delta: part.delta });
         break;
       case 'text-end':
-        Object.assign(blockOf('text', part.id, part.providerMetadata), part.citations && { citations: part.citations });
+        Object.assign(getBlock('text', part.id, part.providerMetadata), part.citations && { citations: part.citations });
         break;
       case 'reasoning-end':
-        blockOf('reasoning', part.id, part.providerMetadata);
+        getBlock('reasoning', part.id, part.providerMetadata);
         break;
       case 'stream-start':
         ({ warnings } = part);
@@ -91,7 +91,7 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
         end = withoutType(part);
         break;
       case 'error':
-        throw part.error instanceof Error ? part.error : new Error(describe(part.error), { cause: part.error });
+        throw part.error instanceof Error ? part.error : new Error(describeStreamError(part.error), { cause: part.error });
       case 'tool-input-start':
       case 'tool-input-delta':
       case 'tool-input-end':
@@ -100,7 +100,7 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
         break;
       default:
         content.push(part);
-        await Promise.all(chunksOf(part).map((chunk) => attempt.write(chunk)));
+        await Promise.all(toStreamChunks(part).map((chunk) => attempt.write(chunk)));
     }
   }
   const isCutOff = end === undefined || end.finishReason.unified === 'error';
@@ -112,7 +112,7 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
  * The stream chunks for a part of a response. Tool calls are written later, when they are authorized, because only then has their
  * input been validated.
  */
-function chunksOf(part: Content): (string | object)[] {
+function toStreamChunks(part: Content): (string | object)[] {
   if (part.type === 'text') return [part.text];
   if (part.type === 'reasoning') return [{ type: 'reasoning-delta', delta: part.text }];
   if (part.type === 'source' && part.sourceType === 'url')
@@ -125,6 +125,6 @@ function withoutType<T extends { type: string }>(part: T): Omit<T, 'type'> {
   return fields;
 }
 
-function describe(error: unknown): string {
-  return `the model reported an error: ${messageOf((error as { message?: unknown } | null)?.message ?? error)}`;
+function describeStreamError(error: unknown): string {
+  return `the model reported an error: ${errorMessage((error as { message?: unknown } | null)?.message ?? error)}`;
 }

@@ -6,9 +6,9 @@ import { randomUUID } from 'node:crypto';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Flow } from '../../flow/open.ts';
-import { isRequestOf } from '../durable-calls.ts';
+import { isToolApprovalRequest } from '../durable-calls.ts';
 import type { ChatMessage, UnfinishedTurn } from './turns.ts';
-import { type EndState, partsOf, type UiChunk, UiChunks, type UiPart } from './ui-chunks.ts';
+import { type EndState, buildUiParts, type UiChunk, UiChunks, type UiPart } from './ui-chunks.ts';
 
 const PERSON_CHARS_MAX = 100;
 const PAGE_TURNS = 32;
@@ -78,7 +78,7 @@ export class Conversation {
 
   /** Maps the id of a tool approval in this turn to the id of the fleet's approval request, if that is open. */
   async requestFor(turnId: string, approvalId: string): Promise<string | undefined> {
-    return (await this.fleet.approvals()).find((request) => isRequestOf(request, turnId, approvalId))?.id;
+    return (await this.fleet.approvals()).find((request) => isToolApprovalRequest(request, turnId, approvalId))?.id;
   }
 
   /** Approves or rejects a tool call. Returns false if that approval is not open. */
@@ -108,7 +108,7 @@ export class Conversation {
     }
     const messages: UiMessage[] = [];
     for (let start = 0; start < turns.length; start += PAGE_TURNS) {
-      const page = turns.slice(start, start + PAGE_TURNS).map((turn) => this.#messagesOf(turn));
+      const page = turns.slice(start, start + PAGE_TURNS).map((turn) => this.#turnMessages(turn));
       // oxlint-disable-next-line no-await-in-loop -- a bounded number of streams at a time
       messages.push(...(await Promise.all(page)).flat());
     }
@@ -126,9 +126,9 @@ export class Conversation {
     } while (cursor !== undefined);
   }
 
-  async #messagesOf(turn: TurnInfo): Promise<UiMessage[]> {
-    const { text, chunks } = isOpen(turn) ? { text: await this.#promptOf(turn), chunks: [] } : await this.read(turn.id);
-    const parts = partsOf(chunks);
+  async #turnMessages(turn: TurnInfo): Promise<UiMessage[]> {
+    const { text, chunks } = isOpen(turn) ? { text: await this.#readPrompt(turn), chunks: [] } : await this.read(turn.id);
+    const parts = buildUiParts(chunks);
     const question: UiMessage = {
       id: String(turn.attributes.messageId),
       role: 'user',
@@ -141,7 +141,7 @@ export class Conversation {
   }
 
   /** The user's text of an open turn, or undefined if the turn has not started. */
-  async #promptOf({ id, state }: TurnInfo): Promise<string | undefined> {
+  async #readPrompt({ id, state }: TurnInfo): Promise<string | undefined> {
     const signal = state === 'queued' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
     try {
       for await (const event of this.fleet.stream(id, signal && { signal }))
@@ -168,7 +168,7 @@ export class Conversation {
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
   async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
     const { text, chunks, state } = await this.read(turn.id);
-    const parts = partsOf(chunks);
+    const parts = buildUiParts(chunks);
     if (state === 'completed') return null;
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
     // Leave out a turn that failed without calling a tool. If the model rejected its text, for example as too long, every later

@@ -1,5 +1,5 @@
 /** The HTTP routes of a chat, as a function from a Web `Request` to a `Response`. */
-import { checkArgument, checkOptions, is, messageOf } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
 import { COMMENT_CHARS_MAX } from '../../flow/approval-store.ts';
 import { type ChatFleet, Conversation, isOpen } from './conversation.ts';
 import { turnResponse } from './turn-response.ts';
@@ -62,10 +62,10 @@ export function chatHandler(
     try {
       const user: unknown = await authenticate(request);
       if (typeof user !== 'string' || user === '') throw new BadRequest('the request is not authenticated', 401);
-      return await route(request, (chatId) => new Conversation(fleet, contract, user, idOf(chatId, 'the id of the chat')));
+      return await route(request, (chatId) => new Conversation(fleet, contract, user, requireId(chatId, 'the id of the chat')));
     } catch (error) {
       if (error instanceof BadRequest) return reply({ error: error.message }, error.status);
-      process.emitWarning(`a chat request failed: ${messageOf(error)}`, 'SkeinWarning');
+      process.emitWarning(`a chat request failed: ${errorMessage(error)}`, 'SkeinWarning');
       return reply({ error: 'the chat is not available; the log of the server has the cause' }, 503);
     }
   };
@@ -96,12 +96,12 @@ async function route(request: Request, open: (chatId: unknown) => Conversation):
 
 /** Handles a posted message. Only the last one in the body is used: the agent stores the history, so a page cannot forge it. */
 async function submit(conversation: Conversation, body: Fields): Promise<Response> {
-  const { id, role, parts: given } = fieldsOf(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
+  const { id, role, parts: given } = asObject(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
   if (!Array.isArray(given)) throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
-  const parts = given.map(fieldsOf);
+  const parts = given.map(asObject);
   const decision = parts.findLast(({ state }) => state === 'approval-responded');
   if (role === 'assistant' && decision !== undefined) {
-    const { turnId, approvalId } = await decide(conversation, fieldsOf(decision.approval));
+    const { turnId, approvalId } = await decide(conversation, asObject(decision.approval));
     return turnResponse(conversation, { turnId, after: approvalId });
   }
   if (role !== 'user') throw new BadRequest("the last message must be the user's, or decide an approval");
@@ -111,7 +111,7 @@ async function submit(conversation: Conversation, body: Fields): Promise<Respons
   if (text.trim() === '') throw new BadRequest('the message is empty');
   if (text.length > TEXT_CHARS_MAX) throw new BadRequest(`the message has more than ${TEXT_CHARS_MAX} characters`, 413);
   const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === id ? 'edit' : 'new';
-  const turnId = await conversation.send(idOf(id, 'the id of the message'), text.toWellFormed(), kind);
+  const turnId = await conversation.send(requireId(id, 'the id of the message'), text.toWellFormed(), kind);
   return turnResponse(conversation, { turnId });
 }
 
@@ -119,7 +119,7 @@ async function decide(
   conversation: Conversation,
   { id, approved, reason = '' }: Fields,
 ): Promise<{ turnId: string; approvalId: string; isDecided: boolean }> {
-  const approvalId = idOf(id, 'the id of the approval');
+  const approvalId = requireId(id, 'the id of the approval');
   if (typeof approved !== 'boolean') throw new BadRequest('"approved" must be true or false');
   if (typeof reason !== 'string' || reason.length > COMMENT_CHARS_MAX)
     throw new BadRequest(`"reason" must be a string of at most ${COMMENT_CHARS_MAX} characters`);
@@ -141,17 +141,17 @@ async function readBody(request: Request): Promise<Fields> {
     chunks.push(chunk);
   }
   try {
-    return bytes === 0 ? {} : fieldsOf(JSON.parse(Buffer.concat(chunks).toString()));
+    return bytes === 0 ? {} : asObject(JSON.parse(Buffer.concat(chunks).toString()));
   } catch {
     throw new BadRequest('the body is not valid JSON');
   }
 }
 
-function fieldsOf(value: unknown): Fields {
+function asObject(value: unknown): Fields {
   return typeof value === 'object' && value !== null ? (value as Fields) : {};
 }
 
-function idOf(value: unknown, what: string): string {
+function requireId(value: unknown, what: string): string {
   if (typeof value === 'string' && value !== '' && value.length <= ID_CHARS_MAX && value.isWellFormed()) return value;
   throw new BadRequest(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`);
 }

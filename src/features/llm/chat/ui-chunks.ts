@@ -113,7 +113,7 @@ export class UiChunks {
 export type UiPart = Record<string, unknown> & { type: string; text?: string; state?: string };
 
 /** The parts of the message that a page builds from these chunks. */
-export function partsOf(chunks: readonly UiChunk[]): UiPart[] {
+export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
   const parts: UiPart[] = [];
   const approvals = new Map<unknown, UiPart>();
   for (const { type, ...fields } of chunks) {

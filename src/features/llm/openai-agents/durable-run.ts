@@ -109,7 +109,7 @@ export async function durableRun<A extends AnyAgent>(
   /* oxlint-disable no-await-in-loop -- one decision at a time, in the same order in every run of the handler */
   while (result.interruptions.length > 0) {
     for (const item of result.interruptions) {
-      const call = callOf(item);
+      const call = parseToolCall(item);
       // No recorded answer means that approval is needed. The SDK skips `needsApproval` for arguments that are not an object, and
       // a hosted tool interrupts only for approval.
       const approval = needsApproval.get(call.id) === false ? undefined : `The tool ${call.name} needs approval`;
@@ -127,7 +127,7 @@ export async function durableRun<A extends AnyAgent>(
 const INVALID = Symbol('invalid');
 const INVALID_ARGUMENTS = { allowed: false, reason: 'The arguments are not valid JSON. Call the tool again.' } as const;
 
-function callOf({ rawItem, name = '', arguments: text }: RunToolApprovalItem): { id: string; name: string; input: unknown } {
+function parseToolCall({ rawItem, name = '', arguments: text }: RunToolApprovalItem): { id: string; name: string; input: unknown } {
   const id = 'callId' in rawItem ? rawItem.callId : (rawItem.id ?? '');
   try {
     return { id, name, input: JSON.parse(text ?? '{}') };

@@ -36,13 +36,13 @@ export interface ScopeSettings {
   /** If set, new memories go into partitions: scopes named `<name>|<part>` that share these settings. */
   readonly partition: memory.Partition | null;
   /** Former members. What they wrote before leaving stays valid and attributed to them. */
-  readonly former: readonly Former[];
+  readonly former: readonly FormerMember[];
   /** Whether payloads are encrypted, so that only hosts with the group key can read them. */
   readonly sealed: boolean;
 }
 
 /** An agent that left a federation or was revoked, with the public key of its host. */
-export interface Former {
+export interface FormerMember {
   readonly agent: string;
   readonly key: string;
   /**
@@ -52,7 +52,7 @@ export interface Former {
 }
 
 /** The default settings: no other replicas, no federation and no restrictions. */
-export const ALONE: ScopeSettings = {
+export const DEFAULT_SCOPE_SETTINGS: ScopeSettings = {
   replicas: [],
   region: null,
   members: null,
@@ -64,15 +64,15 @@ export const ALONE: ScopeSettings = {
 };
 
 /** The prefix of the `instance` field in a request that is made on behalf of an end user. */
-const USER_MARK = '\u0001user/';
+const USER_PREFIX = '\u0001user/';
 const PLAIN_INSTANCE = /^[!-{}~]+$/;
 const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
 
-const READS = new Set<memory.FederationRole>(['leader', 'member', 'observer']);
-const WRITES = new Set<memory.FederationRole>(['leader', 'member']);
+const READER_ROLES = new Set<memory.FederationRole>(['leader', 'member', 'observer']);
+const WRITER_ROLES = new Set<memory.FederationRole>(['leader', 'member']);
 
 /** The sender of a request to the memory. */
-export interface Speaker {
+export interface Requester {
   /** `agent:<realm>/<path>`, taken from the envelope's source. */
   readonly name: string;
   readonly path: string;
@@ -81,7 +81,7 @@ export interface Speaker {
   readonly operator: boolean;
 }
 
-export function speakerOf(source: string, instance: string | undefined, operators: ReadonlySet<string>): Speaker {
+export function parseRequester(source: string, instance: string | undefined, operators: ReadonlySet<string>): Requester {
   const path = source.slice(source.indexOf('/') + 1);
   return { name: source, path, instance: instanceName(instance ?? 'main'), operator: operators.has(source) };
 }
@@ -91,7 +91,7 @@ export function speakerOf(source: string, instance: string | undefined, operator
  */
 function instanceName(id: string): string {
   if (isUserInstance(id) ? PLAIN_INSTANCE.test(id.slice(1)) : PLAIN_INSTANCE.test(id) && !isHashedInstance(id)) return id;
-  return `~${digestOf(id)}`;
+  return `~${hashInstanceId(id)}`;
 }
 
 export function isHashedInstance(name: string): boolean {
@@ -99,11 +99,11 @@ export function isHashedInstance(name: string): boolean {
 }
 
 export function userInstance(user: string): string {
-  return USER_MARK + userHash(user);
+  return USER_PREFIX + userHash(user);
 }
 
 export function isUserInstance(instance: string): boolean {
-  return instance.startsWith(USER_MARK);
+  return instance.startsWith(USER_PREFIX);
 }
 
 export function userScope(user: string): string {
@@ -111,59 +111,59 @@ export function userScope(user: string): string {
 }
 
 export function scopeOfUserHash(hash: string): string {
-  return instanceScope({ path: '', instance: USER_MARK + hash });
+  return instanceScope({ path: '', instance: USER_PREFIX + hash });
 }
 
 export function isUserScope(scope: string): boolean {
   return scope.startsWith('instance/~user/');
 }
 
-function instanceScope({ path, instance }: Pick<Speaker, 'path' | 'instance'>): string {
+function instanceScope({ path, instance }: Pick<Requester, 'path' | 'instance'>): string {
   return isUserInstance(instance) ? `instance/~${instance.slice(1)}` : `instance/${path}/${instance}`;
 }
 
 /** Hashes the id's JSON form, because encoding it directly as UTF-8 would make all lone surrogates equal. */
-function digestOf(id: string): string {
+function hashInstanceId(id: string): string {
   return sha256Hex(JSON.stringify(id)).slice(0, 40);
 }
 
 /** Expands the shorthands `instance` and `agent` to the full name of the sender's own scope. */
-export function wholeName(scope: string, { path, instance }: Speaker): string {
+export function resolveScopeName(scope: string, { path, instance }: Requester): string {
   if (scope === 'instance') return instanceScope({ path, instance });
   return scope === 'agent' ? `agent/${path}` : scope;
 }
 
 /** Removes the partition suffix: `collective/alpha|semantic` becomes `collective/alpha`. */
-export function wholeOf(scope: string): string {
+export function baseScopeName(scope: string): string {
   const at = scope.indexOf('|');
   return at === -1 ? scope : scope.slice(0, at);
 }
 
-export function isLocal(scope: string): boolean {
+export function isInstanceScope(scope: string): boolean {
   return scope.startsWith('instance/');
 }
 
-export function mayRead(speaker: Speaker, scope: string, { members }: ScopeSettings): boolean {
-  if (speaker.operator || wholeOf(scope) === 'universal') return true;
-  if (members !== null) return members.some(({ agent, role }) => agent === speaker.name && READS.has(role));
-  return wholeOf(scope) === `agent/${speaker.path}` || scope === instanceScope(speaker);
+export function mayRead(requester: Requester, scope: string, { members }: ScopeSettings): boolean {
+  if (requester.operator || baseScopeName(scope) === 'universal') return true;
+  if (members !== null) return members.some(({ agent, role }) => agent === requester.name && READER_ROLES.has(role));
+  return baseScopeName(scope) === `agent/${requester.path}` || scope === instanceScope(requester);
 }
 
-export function mayWrite(speaker: Speaker, scope: string, settings: ScopeSettings): boolean {
+export function mayWrite(requester: Requester, scope: string, settings: ScopeSettings): boolean {
   if (scope.startsWith('control/')) return false;
-  if (settings.members === null) return mayRead(speaker, scope, settings) && !scope.startsWith('collective/');
-  return settings.members.some(({ agent, role }) => agent === speaker.name && WRITES.has(role));
+  if (settings.members === null) return mayRead(requester, scope, settings) && !scope.startsWith('collective/');
+  return settings.members.some(({ agent, role }) => agent === requester.name && WRITER_ROLES.has(role));
 }
 
 /** Whether the sender may withdraw or erase a memory. Its author, a federation leader and this host's operators may. */
-export function owns(speaker: Speaker, author: string, { members }: ScopeSettings): boolean {
-  const leads = members?.some(({ agent, role }) => agent === speaker.name && role === 'leader') ?? false;
-  return author === speaker.name || leads || speaker.operator;
+export function mayDelete(requester: Requester, author: string, { members }: ScopeSettings): boolean {
+  const leads = members?.some(({ agent, role }) => agent === requester.name && role === 'leader') ?? false;
+  return author === requester.name || leads || requester.operator;
 }
 
 /** Whether a host that holds the scope may also write to it. */
 export function hostMayWrite(host: string, { members }: ScopeSettings): boolean {
-  return members === null || members.some((each) => each.host === host && WRITES.has(each.role));
+  return members === null || members.some((each) => each.host === host && WRITER_ROLES.has(each.role));
 }
 
 /**
@@ -171,46 +171,46 @@ export function hostMayWrite(host: string, { members }: ScopeSettings): boolean 
  * it out.
  */
 export function mayHold(host: string, scope: string, { replicas, region, members }: ScopeSettings): 'yes' | 'no' | 'region' {
-  if (isLocal(scope)) return 'no';
+  if (isInstanceScope(scope)) return 'no';
   const holder = replicas.find((each) => each.host === host) ?? members?.find((each) => each.host === host);
   if (holder === undefined) return 'no';
   return region === null || holder.region === region ? 'yes' : 'region';
 }
 
 /** Returns all hosts that may replicate the scope. */
-export function holdersOf(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
-  const places = new Map<string, string | null>();
-  for (const { host, region: at } of [...replicas, ...(members ?? [])]) if (!places.has(host)) places.set(host, at);
-  return isLocal(scope) ? [] : [...places].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
+export function eligibleHosts(scope: string, { replicas, region, members }: ScopeSettings): readonly string[] {
+  const regionByHost = new Map<string, string | null>();
+  for (const { host, region: at } of [...replicas, ...(members ?? [])]) if (!regionByHost.has(host)) regionByHost.set(host, at);
+  return isInstanceScope(scope) ? [] : [...regionByHost].flatMap(([host, at]) => (region === null || at === region ? [host] : []));
 }
 
 /** Whether operations signed by another host's key are accepted in the scope. */
 export function mayAuthor(key: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
-  if (isLocal(scope)) return settings.isRelayed === true;
+  if (isInstanceScope(scope)) return settings.isRelayed === true;
   // A federation's id ends with a prefix of its founder's key, so only the founder can write the membership.
   if (scope.startsWith('control/')) return scope.endsWith(`~${key.slice(0, 16)}`);
   if (members !== null) {
-    return former.some((each) => each.key === key) || members.some((each) => each.key === key && WRITES.has(each.role));
+    return former.some((each) => each.key === key) || members.some((each) => each.key === key && WRITER_ROLES.has(each.role));
   }
-  return writesTo(key, settings);
+  return isKnownWriter(key, settings);
 }
 
-function writesTo(key: string, { replicas, authors = [], isRelayed = false }: ScopeSettings): boolean {
+function isKnownWriter(key: string, { replicas, authors = [], isRelayed = false }: ScopeSettings): boolean {
   return isRelayed || replicas.some((each) => each.key === key) || authors.includes(key);
 }
 
 /** Returns how many operations of a log are valid: all of them, unless the key belongs only to former members. */
-export function counted(key: string, epoch: number, { members, former }: ScopeSettings): number {
-  const left = former.filter((each) => each.key === key);
-  if (left.length === 0 || members?.some((each) => each.key === key && WRITES.has(each.role)) === true) return Infinity;
-  return Math.max(...left.map(({ cuts }) => cuts[epoch] ?? 0));
+export function validOperationCount(key: string, epoch: number, { members, former }: ScopeSettings): number {
+  const departures = former.filter((each) => each.key === key);
+  if (departures.length === 0 || members?.some((each) => each.key === key && WRITER_ROLES.has(each.role)) === true) return Infinity;
+  return Math.max(...departures.map(({ cuts }) => cuts[epoch] ?? 0));
 }
 
 /** Whether a signing key may attribute its writes in this scope to the agent `named`. */
-export function maySpeakFor(key: string, named: string, scope: string, settings: ScopeSettings): boolean {
+export function mayWriteAs(key: string, named: string, scope: string, settings: ScopeSettings): boolean {
   const { members, former } = settings;
   if (members !== null) return [...members, ...former].some((each) => each.key === key && each.agent === named);
-  if (scope.startsWith('agent/')) return named.endsWith(wholeOf(scope).slice('agent'.length));
-  return writesTo(key, settings);
+  if (scope.startsWith('agent/')) return named.endsWith(baseScopeName(scope).slice('agent'.length));
+  return isKnownWriter(key, settings);
 }

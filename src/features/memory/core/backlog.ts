@@ -7,13 +7,13 @@
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
-import { DOT_LOG, type LocalDot } from './live-record.ts';
+import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
 import type { Log } from './log.ts';
 
 /** The part of a scope that a backlog is restored from. */
 interface FoldedScope {
   readonly fold: { records(): Iterable<LocalDot>; recordOf(dot: LocalDot): LocalDot };
-  logOf(tag: string): Log | null;
+  logByTag(tag: string): Log | null;
 }
 
 const LOGS_MAX = 4096; // logs in one mark; if more have changed, recovery derives every record again
@@ -21,83 +21,83 @@ const LOGS_MAX = 4096; // logs in one mark; if more have changed, recovery deriv
 export class Backlog {
   readonly records: LargeMap<LocalDot, true> = new LargeMap();
   /** For each log, the first sequence number that has not been derived. */
-  readonly #from: Map<Log, number> = new Map();
+  readonly #firstPending: Map<Log, number> = new Map();
   /** Large sets of further records, iterated lazily after `records` is empty. */
-  #more: Iterator<LocalDot>[] = [];
-  #all = false;
+  #lazyBatches: Iterator<LocalDot>[] = [];
+  #isAllStale = false;
   /** Whether the stored mark is out of date. */
-  #moved = false;
+  #isMarkStale = false;
 
   get empty(): boolean {
-    return this.records.size === 0 && this.#more.length === 0;
+    return this.records.size === 0 && this.#lazyBatches.length === 0;
   }
 
   /** Whether the record may still be queued, so that its entry may be stale. */
   has(record: LocalDot): boolean {
-    return this.#more.length > 0 || this.records.has(record);
+    return this.#lazyBatches.length > 0 || this.records.has(record);
   }
 
   /** Removes and returns the next record to derive, or null if the queue is empty. */
   next(): LocalDot | null {
     const [record] = this.records.take() ?? [];
     if (record !== undefined) return record;
-    for (; this.#more.length > 0; this.#more.shift()) {
-      const { done, value } = this.#more[0]!.next();
+    for (; this.#lazyBatches.length > 0; this.#lazyBatches.shift()) {
+      const { done, value } = this.#lazyBatches[0]!.next();
       if (done !== true) return value;
     }
     return null;
   }
 
   /** Queues the record that the operation at `sequence` of `log` changed. */
-  note(log: Log, sequence: number, record: LocalDot): void {
+  enqueue(log: Log, sequence: number, record: LocalDot): void {
     this.records.set(record, true);
-    this.#since(log, sequence);
+    this.#markPendingFrom(log, sequence);
   }
 
   /** Queues any number of records without changing the mark. They are found again when the scope loads after a crash. */
-  later(records: Iterator<LocalDot>): void {
-    this.#more.push(records);
+  enqueueLazily(records: Iterator<LocalDot>): void {
+    this.#lazyBatches.push(records);
   }
 
   /** Queues the records and sets the mark to `all`, because any derived entry may be stale. */
-  noteAll(records: Iterable<LocalDot>): void {
-    this.#more.push(records[Symbol.iterator]());
-    this.#moved ||= !this.#all;
-    this.#all = true;
+  enqueueAll(records: Iterable<LocalDot>): void {
+    this.#lazyBatches.push(records[Symbol.iterator]());
+    this.#isMarkStale ||= !this.#isAllStale;
+    this.#isAllStale = true;
   }
 
   /**
-   * Returns the mark to store, null to delete it, or undefined if it is unchanged. `open` means that some entries are still
+   * Returns the mark to store, null to delete it, or undefined if it is unchanged. `hasPending` means that some entries are still
    * stale. `early` lists logs with future-dated operations, which take effect by themselves, possibly while the host is down.
    */
-  mark(open: boolean, early: readonly Log[]): Json | undefined {
-    for (const log of early) this.#since(log, log.folded);
-    if (!open) {
-      this.#moved ||= this.#all;
-      this.#all = false;
-      for (const log of this.#from.keys()) if (!early.includes(log)) this.#moved = this.#from.delete(log);
+  takeMark(hasPending: boolean, early: readonly Log[]): Json | undefined {
+    for (const log of early) this.#markPendingFrom(log, log.folded);
+    if (!hasPending) {
+      this.#isMarkStale ||= this.#isAllStale;
+      this.#isAllStale = false;
+      for (const log of this.#firstPending.keys()) if (!early.includes(log)) this.#isMarkStale = this.#firstPending.delete(log);
     }
-    if (!this.#moved) return undefined;
-    this.#moved = false;
-    if (this.#all || this.#from.size > LOGS_MAX) return 'all';
-    return this.#from.size === 0 ? null : Object.fromEntries([...this.#from].map(([{ tag }, from]) => [tag, from]));
+    if (!this.#isMarkStale) return undefined;
+    this.#isMarkStale = false;
+    if (this.#isAllStale || this.#firstPending.size > LOGS_MAX) return 'all';
+    return this.#firstPending.size === 0 ? null : Object.fromEntries([...this.#firstPending].map(([{ tag }, from]) => [tag, from]));
   }
 
   /** Refills the queue from a stored mark after a crash. */
   restore(mark: Json, scope: FoldedScope): void {
-    if (mark === 'all') return this.noteAll(scope.fold.records());
+    if (mark === 'all') return this.enqueueAll(scope.fold.records());
     for (const [tag, from] of Object.entries(mark as Readonly<Record<string, number>>)) {
-      const log = scope.logOf(tag);
+      const log = scope.logByTag(tag);
       for (let at = Math.max(from, log?.base ?? 0); at < (log?.folded ?? 0); at++) {
-        this.note(log!, at, scope.fold.recordOf(log!.index * DOT_LOG + at));
+        this.enqueue(log!, at, scope.fold.recordOf(log!.index * DOTS_PER_LOG + at));
       }
     }
-    this.#moved = true;
+    this.#isMarkStale = true;
   }
 
-  #since(log: Log, sequence: number): void {
-    if (this.#from.has(log)) return;
-    this.#from.set(log, sequence);
-    this.#moved = true;
+  #markPendingFrom(log: Log, sequence: number): void {
+    if (this.#firstPending.has(log)) return;
+    this.#firstPending.set(log, sequence);
+    this.#isMarkStale = true;
   }
 }

@@ -11,9 +11,9 @@ import { hex, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { MemoryConfig } from './config.ts';
-import type { Reading } from './engram.ts';
-import { type Part, register, type Turn } from './part.ts';
-import type { Scopes } from './scopes.ts';
+import type { DerivationRules } from './engram.ts';
+import { type MemoryPart, coordinationActivity, type Turn } from './part.ts';
+import type { ScopeRegistry } from './scopes.ts';
 
 /** The size of the cache of signature checks. */
 const CHECKED_MAX = 10_000;
@@ -23,44 +23,44 @@ const CHECKED_MAX = 10_000;
  * and no configured voters, any replica's vote counts. Otherwise each new replica of a shared store would add its own vote to
  * every memory.
  */
-export function certifier(
+export function createQuorumCheck(
   config: Pick<MemoryConfig, 'voters' | 'quorum'>,
   own: Uint8Array,
   anyReplica = false,
-): Reading['certified'] {
+): DerivationRules['certified'] {
   const voters = new Set(config.voters.length === 0 ? [hex(own)] : config.voters);
   const checked = new Map<string, boolean>();
   return (scope, statement, votes) => {
-    const agreed = new Set<string>();
+    const signers = new Set<string>();
     for (const vote of votes) {
       const [key, signature] = Array.isArray(vote) ? (vote as readonly unknown[]) : [];
       if (!(key instanceof Uint8Array) || !(signature instanceof Uint8Array)) continue;
       if (!voters.has(hex(key)) && !(anyReplica && config.voters.length === 0)) continue;
       const name = `${hex(statement)} ${hex(signature)} ${hex(key)}`;
-      let holds = checked.get(name);
-      if (holds === undefined) {
-        holds = scope.options.crypto.verify(key, statement, signature);
+      let isValid = checked.get(name);
+      if (isValid === undefined) {
+        isValid = scope.options.crypto.verify(key, statement, signature);
         if (checked.size >= CHECKED_MAX) checked.clear();
-        checked.set(name, holds);
+        checked.set(name, isValid);
       }
-      if (holds) agreed.add(hex(key));
+      if (isValid) signers.add(hex(key));
     }
-    return agreed.size >= config.quorum;
+    return signers.size >= config.quorum;
   };
 }
 
 /** The part of the memory actor that casts this host's votes. */
-export class Certificates implements Part {
+export class Certificates implements MemoryPart {
   readonly name = 'certificate';
   readonly handles: readonly [] = [];
-  readonly #scopes: Scopes;
+  readonly #scopes: ScopeRegistry;
   readonly #config: MemoryConfig;
   readonly #crypto: Crypto;
   readonly #keys: KeyPair;
   /** Activity keys of the coordination store requests in flight. */
-  readonly #asked: Set<string> = new Set();
+  readonly #inFlight: Set<string> = new Set();
 
-  constructor(scopes: Scopes, config: MemoryConfig, primitives: Crypto, keys: KeyPair) {
+  constructor(scopes: ScopeRegistry, config: MemoryConfig, primitives: Crypto, keys: KeyPair) {
     this.#scopes = scopes;
     this.#config = config;
     this.#crypto = primitives;
@@ -76,27 +76,27 @@ export class Certificates implements Part {
 
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
-    const engram = this.#scopes.of(id)?.read(id) ?? null;
+    const entry = this.#scopes.findByEntryId(id)?.read(id) ?? null;
     // An author shown as `key/...` means that the signing key may not use the name it claimed. Never vote for such a memory.
-    if (engram?.proposed !== true || engram.author.startsWith('key/')) return;
+    if (entry?.proposed !== true || entry.author.startsWith('key/')) return;
     if (this.#config.arbiter === 'ledger') return this.#vote(id, turn);
-    if (this.#asked.has(key)) return;
-    this.#asked.add(key);
+    if (this.#inFlight.has(key)) return;
+    this.#inFlight.add(key);
     // Of two facts with the same subject and relation, the first one written to the coordination store wins.
-    const question = engram.subject === null ? id : `${engram.subject}/${engram.relation ?? ''}`;
-    turn.out.perform(key, register({ key: `memory/universal/${sha256Hex(question)}`, value: id }, turn.now));
+    const question = entry.subject === null ? id : `${entry.subject}/${entry.relation ?? ''}`;
+    turn.out.perform(key, coordinationActivity({ key: `memory/universal/${sha256Hex(question)}`, value: id }, turn.now));
   }
 
   outcome(key: string, outcome: Outcome, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
-    this.#asked.delete(key);
+    this.#inFlight.delete(key);
     if (outcome.status === 'done') {
       if (outcome.value === id) this.#vote(id, turn);
     } else if (outcome.status !== 'cancelled') turn.out.timer(key, turn.now + 60_000);
   }
 
   #vote(id: string, { now, out }: Turn): void {
-    const scope = this.#scopes.use('universal', out);
+    const scope = this.#scopes.getForWrite('universal', out);
     const statement = scope.statement(id);
     if (statement === null) return;
     const signature = this.#crypto.sign(this.#keys.secretKey, statement);

@@ -6,7 +6,7 @@
 import { concat, equalBytes, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { type MerkleHash, merkleLeaf, MerkleRange } from '../../../core/structures/index.ts';
-import { dotOf, type KeptRecord, type LocalDot } from './live-record.ts';
+import { makeDot, type KeptRecord, type LocalDot } from './live-record.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { AUTHOR_BYTES } from './operation.ts';
 import { frontier } from './reconcile.ts';
@@ -30,21 +30,21 @@ export interface Checkpoint {
  * item.
  */
 export function recordBytes(scope: Scope, record: LocalDot): Uint8Array {
-  const to = new ByteWriter();
-  const { author, epoch, sequence } = scope.dotOf(record);
-  to.raw(author);
-  to.whole(epoch);
-  to.whole(sequence);
+  const writer = new ByteWriter();
+  const { author, epoch, sequence } = scope.toGlobalDot(record);
+  writer.raw(author);
+  writer.varint(epoch);
+  writer.varint(sequence);
   for (const each of liveItems(scope.fold.record(record)!, scope.logs)) {
-    to.raw(each.log.name.author);
+    writer.raw(each.log.name.author);
     const stamp = each.log.stamp(each.sequence);
     for (const number of [each.log.name.epoch, each.sequence, each.item, stamp.ms, stamp.count, each.field, each.action]) {
-      to.whole(number);
+      writer.varint(number);
     }
-    to.whole(each.bytes.length);
-    to.raw(each.bytes);
+    writer.varint(each.bytes.length);
+    writer.raw(each.bytes);
   }
-  return to.taken();
+  return writer.toBytes();
 }
 
 function isLive(record: KeptRecord | null): boolean {
@@ -60,7 +60,7 @@ export function sortedRecords(scope: Scope): readonly LocalDot[] {
     const [older, later] = [early.filter((each) => each < log.base), early.filter((each) => each >= log.base)];
     const byNumber = (a: number, b: number): number => a - b;
     for (const sequence of [...older.toSorted(byNumber), ...dense, ...later.toSorted(byNumber)]) {
-      sorted.push(dotOf(log.index, sequence));
+      sorted.push(makeDot(log.index, sequence));
     }
   }
   return sorted;
@@ -77,9 +77,9 @@ export function stateBytes(scope: Scope): Uint8Array {
  */
 export function makeCheckpoint(scope: Scope, keys: KeyPair): Checkpoint {
   const primitives = scope.options.crypto;
-  const range = rangeOf(scope);
+  const range = buildMerkleRange(scope);
   const unsigned = { frontier: frontierHash(scope), root: range.root(), records: range.size, author: keys.publicKey };
-  return { ...unsigned, signature: primitives.sign(keys.secretKey, statement(scope.hash, unsigned)) };
+  return { ...unsigned, signature: primitives.sign(keys.secretKey, signedBytes(scope.hash, unsigned)) };
 }
 
 /**
@@ -89,44 +89,44 @@ export function makeCheckpoint(scope: Scope, keys: KeyPair): Checkpoint {
 export function compareCheckpoint(scope: Scope, checkpoint: Checkpoint): 'same' | 'other-state' | 'other-frontier' | 'forged' {
   if (!isSigned(scope.hash, checkpoint, scope.options.crypto)) return 'forged';
   if (!equalBytes(frontierHash(scope), checkpoint.frontier)) return 'other-frontier';
-  const range = rangeOf(scope);
+  const range = buildMerkleRange(scope);
   return range.size === checkpoint.records && equalBytes(range.root(), checkpoint.root) ? 'same' : 'other-state';
 }
 
 export function encodeCheckpoint({ frontier: at, root, records, author, signature }: Checkpoint): Uint8Array {
-  const to = new ByteWriter();
-  for (const each of [at, root, author, signature]) to.raw(each);
-  to.whole(records);
-  return to.taken();
+  const writer = new ByteWriter();
+  for (const each of [at, root, author, signature]) writer.raw(each);
+  writer.varint(records);
+  return writer.toBytes();
 }
 
 /** Returns null if the bytes are not a well-formed checkpoint. */
 export function decodeCheckpoint(bytes: Uint8Array): Checkpoint | null {
-  const from = new ByteReader(bytes.slice());
-  const [at, root, author, signature] = [from.raw(32), from.raw(32), from.raw(AUTHOR_BYTES), from.raw(64)];
-  const records = from.whole();
-  return from.bad || from.at !== from.end ? null : { frontier: at, root, author, signature, records };
+  const reader = new ByteReader(bytes.slice());
+  const [at, root, author, signature] = [reader.raw(32), reader.raw(32), reader.raw(AUTHOR_BYTES), reader.raw(64)];
+  const records = reader.varint();
+  return reader.failed || reader.at !== reader.end ? null : { frontier: at, root, author, signature, records };
 }
 
-function rangeOf(scope: Scope): MerkleRange {
-  const hash = hashOf(scope.options.crypto);
+function buildMerkleRange(scope: Scope): MerkleRange {
+  const hash = merkleHasher(scope.options.crypto);
   const range = new MerkleRange(hash);
   for (const record of sortedRecords(scope)) range.append(merkleLeaf(recordBytes(scope, record), hash));
   return range;
 }
 
-function hashOf(primitives: Crypto): MerkleHash {
+function merkleHasher(primitives: Crypto): MerkleHash {
   return (bytes) => primitives.hash(bytes);
 }
 
 function isSigned(scopeHash: Uint8Array, checkpoint: Checkpoint, primitives: Crypto): boolean {
-  return primitives.verify(checkpoint.author, statement(scopeHash, checkpoint), checkpoint.signature);
+  return primitives.verify(checkpoint.author, signedBytes(scopeHash, checkpoint), checkpoint.signature);
 }
 
-function statement(scopeHash: Uint8Array, { frontier: at, root, records }: Omit<Checkpoint, 'signature' | 'author'>): Uint8Array {
+function signedBytes(scopeHash: Uint8Array, { frontier: at, root, records }: Omit<Checkpoint, 'signature' | 'author'>): Uint8Array {
   const count = new ByteWriter();
-  count.whole(records);
-  return concat(DOMAIN, scopeHash, at, root, count.taken());
+  count.varint(records);
+  return concat(DOMAIN, scopeHash, at, root, count.toBytes());
 }
 
 function frontierHash(scope: Scope): Uint8Array {

@@ -4,7 +4,7 @@
  */
 import type { KeyedValue, RecordSource, StoredRecord } from '../../../core/ports/index.ts';
 
-export function sourceOf(records: Iterable<StoredRecord>): RecordSource {
+export function inMemoryRecordSource(records: Iterable<StoredRecord>): RecordSource {
   const tables = new Map<string, KeyedValue[]>();
   for (const record of records) {
     const rows = tables.get(record.table) ?? [];
@@ -31,11 +31,11 @@ export function byKey(a: KeyedValue, b: KeyedValue): number {
 }
 
 /** Binary search for the first row whose key satisfies the predicate. Returns `rows.length` if none does. */
-function firstWhere(rows: readonly KeyedValue[], holds: (key: string) => boolean): number {
+function firstWhere(rows: readonly KeyedValue[], predicate: (key: string) => boolean): number {
   let [from, to] = [0, rows.length];
   while (from < to) {
     const middle = (from + to) >>> 1;
-    if (holds(rows[middle]!.key)) to = middle;
+    if (predicate(rows[middle]!.key)) to = middle;
     else from = middle + 1;
   }
   return from;

@@ -35,7 +35,7 @@ export function emptySummary(scope: string): ScopeSummary {
  * Returns the summary updated for new or changed logs. `own` is this host's key, and `before` is its usage in logs that are not
  * loaded.
  */
-export function withLogs(
+export function summaryWithLogs(
   summary: ScopeSummary,
   logs: Iterable<Log>,
   own: string,

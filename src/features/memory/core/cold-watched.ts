@@ -9,7 +9,7 @@ export const WATCHED_TABLE = 'watched';
 
 type Out = Pick<Effects, 'put'>;
 
-export class Watched {
+export class WatchedEntries {
   readonly #ids: Set<string> = new Set();
 
   load(id: string): void {
@@ -18,30 +18,30 @@ export class Watched {
 
   /** Reads the watched memories from the store, and drops the ids of those that no longer exist. */
   read(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
-    const engrams: memory.EngramRecord[] = [];
+    const entries: memory.EngramRecord[] = [];
     for (const id of this.#ids) {
-      const engram = stored.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
-      if (engram === null) this.remove(id, out);
-      else engrams.push(engram);
+      const entry = stored.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+      if (entry === null) this.remove(id, out);
+      else entries.push(entry);
     }
-    return engrams;
+    return entries;
   }
 
   /** Like `read`, for a store whose table may be incomplete. Scans all memories. */
   rebuild(stored: RecordSource, out: Out): readonly memory.EngramRecord[] {
-    const engrams: memory.EngramRecord[] = [];
+    const entries: memory.EngramRecord[] = [];
     for (const { value } of eachRecord(stored, memory.ENGRAM_TABLE)) {
-      const engram = value as unknown as memory.EngramRecord;
-      this.note(engram, out);
-      if (this.#ids.has(engram.id)) engrams.push(engram);
+      const entry = value as unknown as memory.EngramRecord;
+      this.update(entry, out);
+      if (this.#ids.has(entry.id)) entries.push(entry);
     }
-    return engrams;
+    return entries;
   }
 
   /** Adds or removes the memory's id as needed. Must be called for every memory that is stored. */
-  note(engram: memory.EngramRecord, out: Out): void {
-    const { id, scope } = engram;
-    if (!isWatched(engram)) return this.remove(id, out);
+  update(entry: memory.EngramRecord, out: Out): void {
+    const { id, scope } = entry;
+    if (!isWatched(entry)) return this.remove(id, out);
     if (this.#ids.has(id)) return;
     this.#ids.add(id);
     out.put(WATCHED_TABLE, id, { scope });

@@ -12,11 +12,11 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
-import type { Answered, Choice } from './engram.ts';
+import type { LiveAnswer, ConflictChoice } from './engram.ts';
 import type { Scope } from './scope.ts';
 
 /** How a kind of conflict is resolved. `escalate` asks a person, and shows all sides until they answer. */
-export type ConflictRule = Choice | 'escalate';
+export type ConflictRule = ConflictChoice | 'escalate';
 export type ConflictRules = Readonly<Record<memory.ConflictKind, ConflictRule>>;
 
 export const DEFAULT_RULES: ConflictRules = {
@@ -47,11 +47,11 @@ export interface FoundConflict {
   readonly id: string;
   readonly kind: memory.ConflictKind;
   readonly about: string;
-  readonly sides: readonly (Answered & { readonly engram: string })[];
+  readonly sides: readonly (LiveAnswer & { readonly engram: string })[];
 }
 
 /** Returns the kind of a conflict between concurrent revisions of one memory. */
-export function kindOf(type: memory.MemoryType, fact: boolean): memory.ConflictKind {
+export function revisionConflictKind(type: memory.MemoryType, fact: boolean): memory.ConflictKind {
   if (type === 'episodic') return 'episodic';
   return fact && type !== 'procedural' ? 'belief' : 'value';
 }
@@ -71,17 +71,17 @@ export function answerKey({ object, validFrom, validTo }: memory.EngramRecord): 
  * Selects at most `limit` of `sorted` (newest first) and keeps their order. The newest of each answer is selected before any
  * repetition, so that repeating one side cannot push the other out of a conflict.
  */
-export function representatives<T>(sorted: readonly T[], answerOf: (each: T) => string, limit: number): readonly T[] {
+export function representatives<T>(sorted: readonly T[], getAnswer: (each: T) => string, limit: number): readonly T[] {
   if (sorted.length <= limit) return sorted;
   const newest = new Map<string, T>();
-  for (const each of sorted) if (newest.size < limit && !newest.has(answerOf(each))) newest.set(answerOf(each), each);
+  for (const each of sorted) if (newest.size < limit && !newest.has(getAnswer(each))) newest.set(getAnswer(each), each);
   const first = new Set(newest.values());
   let spare = limit - first.size;
   return sorted.filter((each) => first.has(each) || spare-- > 0);
 }
 
 /** Builds a conflict with a deterministic id from sides sorted newest first. Returns null if there are fewer than two. */
-export function conflictOf(
+export function buildConflict(
   scope: Scope,
   kind: memory.ConflictKind,
   about: string,
@@ -94,7 +94,7 @@ export function conflictOf(
 }
 
 /** Whether the validity periods of two facts overlap. */
-export function overlap(
+export function periodsOverlap(
   a: { readonly validFrom: number | null; readonly validTo: number | null },
   b: { readonly validFrom: number | null; readonly validTo: number | null },
 ): boolean {
@@ -105,16 +105,16 @@ export function overlap(
  * Returns the side that a verdict selects, or null if it selects no single existing side. `own` is this host's public key, which
  * defines `local` and `remote`.
  */
-export function takenSide(conflict: FoundConflict, verdict: memory.Verdict, own: Uint8Array): Answered | null {
+export function selectedSide(conflict: FoundConflict, verdict: memory.Verdict, own: Uint8Array): LiveAnswer | null {
   const { sides } = conflict;
   if ('side' in verdict) return sides[verdict.side] ?? null;
   if ('text' in verdict) return null;
-  const mine = (each: Answered): boolean => hex(each.key) === hex(own);
+  const isLocalSide = (each: LiveAnswer): boolean => hex(each.key) === hex(own);
   switch (verdict.take) {
     case 'local':
-      return sides.find(mine) ?? null;
+      return sides.find(isLocalSide) ?? null;
     case 'remote':
-      return sides.find((each) => !mine(each)) ?? null;
+      return sides.find((each) => !isLocalSide(each)) ?? null;
     case 'newest':
       return sides[0]!;
     case 'highest-confidence':

@@ -45,7 +45,7 @@ export function buildContext(
   for (const item of distinctItems(attended, found)) {
     const { title } = SECTIONS.find(({ type }) => type === item.type)!;
     const heading = kept.has(title) ? 0 : title.length + 1;
-    const whole = lineOf(item.text, item.notes);
+    const whole = formatLine(item.text, item.notes);
     const line = utf8Length(whole) + title.length + 1 > budget ? excerptLine(item, bytes - heading, budget) : whole;
     if (line === null || utf8Length(line) + heading > bytes) {
       left += 1;
@@ -79,7 +79,7 @@ function distinctItems(attended: readonly memory.EngramRecord[], found: readonly
   });
 }
 
-function lineOf(text: string, notes: readonly string[]): string {
+function formatLine(text: string, notes: readonly string[]): string {
   return notes.length === 0 ? `- ${text}\n` : `- ${text} (${notes.join('; ')})\n`;
 }
 
@@ -87,10 +87,10 @@ function lineOf(text: string, notes: readonly string[]): string {
  * Formats the passage with the most matching words, or returns null if the free bytes are too few. An excerpt is capped at a
  * share of the budget, to leave space for other memories.
  */
-function excerptLine({ id, text, notes, why }: Item, room: number, budget: number): string | null {
+function excerptLine({ id, text, notes, why }: Item, freeBytes: number, budget: number): string | null {
   const all = [...notes, `excerpt of ${id}`];
   const share = Math.max(EXCERPT_BYTES_MIN, Math.floor(budget / EXCERPTS_PER_BUDGET));
-  const bytes = Math.min(share, room - utf8Length(lineOf('……', all)));
+  const bytes = Math.min(share, freeBytes - utf8Length(formatLine('……', all)));
   if (bytes < EXCERPT_BYTES_MIN) return null;
   const span = Math.floor((bytes * text.length) / utf8Length(text));
   const passage = Math.min(Math.max(0, text.length - span), Math.max(0, bestPassage(text, why, span) - Math.floor(span / 8)));
@@ -101,7 +101,7 @@ function excerptLine({ id, text, notes, why }: Item, room: number, budget: numbe
     if ((size += utf8Length(character)) > bytes) break;
     excerpt += character;
   }
-  return lineOf(`${start > 0 ? '…' : ''}${excerpt}${start + excerpt.length < text.length ? '…' : ''}`, all);
+  return formatLine(`${start > 0 ? '…' : ''}${excerpt}${start + excerpt.length < text.length ? '…' : ''}`, all);
 }
 
 /** Returns the offset at which the most distinct keywords occur within three quarters of `span` characters. */

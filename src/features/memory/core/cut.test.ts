@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, pull, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { equalBytes, hex, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { stateBytes } from './checkpoint.ts';
-import { Cut, readCut, writeCut } from './cut.ts';
+import { Compaction, restoreCompactedLog, writeCompactedLog } from './cut.ts';
 import { ScopeLogs } from './durable.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import type { Scope } from './scope.ts';
@@ -19,7 +19,7 @@ function history(seed: string, steps = 150) {
   const write = (n: number): void => {
     const scope = scopes[n]!;
     const records = scope.logs.flatMap((log) =>
-      Array.from({ length: log.folded }, (_, i) => scope.localOf({ ...log.name, sequence: i })!),
+      Array.from({ length: log.folded }, (_, i) => scope.toLocalDot({ ...log.name, sequence: i })!),
     );
     const live = records.filter((each) => scope.read(each) !== null);
     now += random.below(20);
@@ -50,7 +50,7 @@ function history(seed: string, steps = 150) {
 }
 
 function cutAll(scope: Scope, stable = Infinity): number {
-  const cut = new Cut(scope, () => stable);
+  const cut = new Compaction(scope, () => stable);
   const { size } = cut;
   while (!cut.step(50)) expect(size).toBeGreaterThan(0);
   return size;
@@ -87,7 +87,7 @@ describe('a cut', () => {
       // Folding again begins at the cut and ends where it was.
       const live = state(a);
       a.fold.clear();
-      for (const log of a.logs) while (log.folded < log.foldable) a.fold.next(log);
+      for (const log of a.logs) while (log.folded < log.foldable) a.fold.applyNext(log);
       expect(state(a)).toBe(live);
     }
     expect(after).toBeLessThan(before * 0.75);
@@ -99,13 +99,13 @@ describe('a cut', () => {
       meet();
       const [a, b] = scopes as [Scope, Scope];
       const lengths = new Map(a.logs.map((log) => [log, random.below(log.length + 1)]));
-      const cut = new Cut(a, (log) => lengths.get(log)!);
+      const cut = new Compaction(a, (log) => lengths.get(log)!);
       while (!cut.step(7));
       for (const log of a.logs) expect(log.base).toBeLessThanOrEqual(lengths.get(log)!);
       expect(state(a)).toBe(state(b));
       const live = state(a);
       a.fold.clear();
-      for (const log of a.logs) while (log.folded < log.foldable) a.fold.next(log);
+      for (const log of a.logs) while (log.folded < log.foldable) a.fold.applyNext(log);
       expect(state(a)).toBe(live);
     }
   });
@@ -132,7 +132,7 @@ describe('a cut', () => {
     expect(scope.read(created.record)!.fields.get('belief')!.values).toEqual(['newest']);
     expect(scope.logs[0]!.stamp(0).ms).toBe(NOW);
     // Who forgets what he said forgets what was cut too.
-    first.erase(created.record, scope.fold.operationsOf(created.record), NOW + 2000);
+    first.erase(created.record, scope.fold.recordOperations(created.record), NOW + 2000);
     expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toMatch(/old words|newer/);
   });
 
@@ -149,7 +149,7 @@ describe('a cut', () => {
       second.sign();
       cutAll(scope);
       if (reloads) scope.fold.clear();
-      second.erase(record, scope.fold.operationsOf(record), NOW + 2000);
+      second.erase(record, scope.fold.recordOperations(record), NOW + 2000);
       expect(scope.logs.map((log) => Buffer.from(log.bytes).toString('latin1')).join()).not.toContain('a secret');
     }
   });
@@ -164,7 +164,7 @@ describe('a cut', () => {
     writer.sign();
     pull(here, there, NOW);
     cutAll(here);
-    writer.erase(created.record, there.fold.operationsOf(created.record), NOW);
+    writer.erase(created.record, there.fold.recordOperations(created.record), NOW);
     writer.sign();
     pull(here, there, NOW);
     expect(state(here)).toBe(state(there));
@@ -186,11 +186,11 @@ describe('a cut', () => {
       expect([...records.values()].reduce<number>((sum, each) => sum + (each as string).length, 0)).toBeLessThan(size);
     }
     const to = new ByteWriter();
-    for (const log of a.logs) writeCut(to, a, log);
-    const bytes = to.taken();
+    for (const log of a.logs) writeCompactedLog(to, a, log);
+    const bytes = to.toBytes();
     const again = emptyScope(crypto);
     const from = new ByteReader(bytes);
-    for (const _ of a.logs) expect(readCut(from, again)).not.toBeNull();
+    for (const _ of a.logs) expect(restoreCompactedLog(from, again)).not.toBeNull();
     again.fold.clear();
     expect(equalBytes(stateBytes(again), stateBytes(b))).toBe(true);
     expect(state(again)).toBe(state(b));
@@ -206,7 +206,7 @@ describe('a cut', () => {
       damaged[i]! ^= 1 << (i % 8);
       const reader = new ByteReader(damaged);
       const scope = emptyScope(crypto);
-      for (let n = 0; n < 3 && readCut(reader, scope) !== null; n++); // whatever it says, it never throws
+      for (let n = 0; n < 3 && restoreCompactedLog(reader, scope) !== null; n++); // whatever it says, it never throws
     }
   });
 });

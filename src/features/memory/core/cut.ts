@@ -17,9 +17,9 @@
  */
 import { assert } from '../../../core/kernel/index.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
-import { dotOf, type LocalDot } from './live-record.ts';
+import { makeDot, type LocalDot } from './live-record.ts';
 import { ByteReader, type ByteWriter } from './lanes.ts';
-import { type Log, type Mark, type Rows, SIGNATURE_BYTES, use } from './log.ts';
+import { type Log, type SignedHead, type KeptRows, SIGNATURE_BYTES, addUsage } from './log.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 import type { Scope } from './scope.ts';
 
@@ -29,18 +29,18 @@ const ALL = 0xffff_ffff;
 /**
  * One incremental compaction. It reads a limited number of operations per step, and changes no log until it has read all of them.
  */
-export class Cut {
+export class Compaction {
   readonly #scope: Scope;
   /** The compaction point of each log. The signature is kept here because a concurrent write may make the log discard it. */
-  readonly #ends: Map<Log, Mark> = new Map();
+  readonly #points: Map<Log, SignedHead> = new Map();
   /** By operation, the mask of its items that compacted operations supersede. */
-  #dead: LargeMap<LocalDot, number> = new LargeMap();
+  #supersededMasks: LargeMap<LocalDot, number> = new LargeMap();
   readonly #operation = new OperationReader();
   /** The delete operation of each deleted record. */
   readonly #deleted: Map<LocalDot, LocalDot> = new Map();
-  readonly #alone: boolean;
+  readonly #isSoleReplica: boolean;
   /** The number of operations that are eligible for compaction, in all logs. */
-  readonly ripe: number;
+  readonly eligible: number;
   /** The number of operations that were dropped or turned into rows. */
   dropped = 0;
   readonly #work: Generator<void, void>;
@@ -55,14 +55,14 @@ export class Cut {
     { portion = Infinity, alone = false }: { readonly portion?: number; readonly alone?: boolean } = {},
   ) {
     this.#scope = scope;
-    this.#alone = alone;
-    for (const log of scope.logs) this.#limit(log, stable(log));
-    this.ripe = this.size;
-    let left = this.ripe > portion ? portion : Infinity;
+    this.#isSoleReplica = alone;
+    for (const log of scope.logs) this.#setPoint(log, stable(log));
+    this.eligible = this.size;
+    let left = this.eligible > portion ? portion : Infinity;
     const dated =
-      left === Infinity ? [] : [...this.#ends].map(([log, { length }]) => ({ log, length, ms: log.stamp(length - 1).ms }));
+      left === Infinity ? [] : [...this.#points].map(([log, { length }]) => ({ log, length, ms: log.stamp(length - 1).ms }));
     for (const { log, length } of dated.toSorted((a, b) => a.ms - b.ms)) {
-      if (left <= 0) this.#ends.delete(log);
+      if (left <= 0) this.#points.delete(log);
       left -= length - log.base;
     }
     this.#work = this.#run();
@@ -71,7 +71,7 @@ export class Cut {
   /** The number of operations that this compaction would drop or turn into rows. */
   get size(): number {
     let size = 0;
-    for (const [log, { length }] of this.#ends) size += length - log.base;
+    for (const [log, { length }] of this.#points) size += length - log.base;
     return size;
   }
 
@@ -82,40 +82,40 @@ export class Cut {
   }
 
   *#run(): Generator<void, void> {
-    while (!(yield* this.#read())) {
-      this.#dead = new LargeMap();
+    while (!(yield* this.#collectSuperseded())) {
+      this.#supersededMasks = new LargeMap();
       this.#deleted.clear();
     }
-    for (const [record, dot] of this.#deleted) this.#bury(record, dot);
-    const rows = new Map<Log, Rows>();
-    for (const [log, { length }] of this.#ends) rows.set(log, yield* this.#rows(log, length));
+    for (const [record, dot] of this.#deleted) this.#dropTombstone(record, dot);
+    const rows = new Map<Log, KeptRows>();
+    for (const [log, { length }] of this.#points) rows.set(log, yield* this.#selectRows(log, length));
     // Give up if an author was revoked or a log was frozen in the meantime. The next compaction takes that into account.
-    const stands = [...this.#ends].every(([{ foldable, folded }, { length }]) => length <= Math.min(foldable, folded));
-    if (!stands || this.#scope.refolding) return;
+    const isStillValid = [...this.#points].every(([{ foldable, folded }, { length }]) => length <= Math.min(foldable, folded));
+    if (!isStillValid || this.#scope.refolding) return;
     this.dropped = this.size;
-    for (const [log, mark] of this.#ends) log.cut(mark, rows.get(log)!);
-    for (const log of this.#ends.keys()) this.#scope.fold.noteCut(log);
+    for (const [log, mark] of this.#points) log.compact(mark, rows.get(log)!);
+    for (const log of this.#points.keys()) this.#scope.fold.onCompacted(log);
   }
 
   /** Sets the log's compaction point to its last signature at or before `length`. */
-  #limit(log: Log, length: number): void {
+  #setPoint(log: Log, length: number): void {
     const most = Math.min(length, log.folded, log.frozenAt ?? length);
     const end = log.marks.findLast((each) => each.length <= most);
-    if (end !== undefined && end.length > log.base) this.#ends.set(log, end);
-    else this.#ends.delete(log);
+    if (end !== undefined && end.length > log.base) this.#points.set(log, end);
+    else this.#points.delete(log);
   }
 
   /**
    * Collects what the operations to be compacted supersede. If one refers to an operation that is not being compacted, moves its
    * log's compaction point back and returns false, so that the caller starts again.
    */
-  *#read(): Generator<void, boolean> {
-    for (const [log, { length }] of this.#ends) {
-      for (const sequence of log.kept) yield void this.#note(log, sequence);
+  *#collectSuperseded(): Generator<void, boolean> {
+    for (const [log, { length }] of this.#points) {
+      for (const sequence of log.kept) yield void this.#recordSuperseded(log, sequence);
       for (let sequence = log.base; sequence < length; sequence++) {
         yield;
-        if (this.#note(log, sequence)) continue;
-        this.#limit(log, sequence);
+        if (this.#recordSuperseded(log, sequence)) continue;
+        this.#setPoint(log, sequence);
         return false;
       }
     }
@@ -123,40 +123,40 @@ export class Cut {
   }
 
   /** Records what one operation supersedes. Returns false if it refers to an operation beyond a compaction point. */
-  #note(log: Log, sequence: number): boolean {
+  #recordSuperseded(log: Log, sequence: number): boolean {
     const operation = this.#operation;
     log.read(sequence, operation);
     const { logs } = this.#scope;
-    const kills: (readonly [LocalDot, number])[] = [];
+    const superseded: (readonly [LocalDot, number])[] = [];
     const targets = [operation.recordLog, operation.recordSeq, operation.creationMask, ...operation.supersedes];
     for (let i = operation.creationMask === 0 ? 3 : 0; i < targets.length; i += 3) {
       const target = logs[log.logs[targets[i]!]!]!;
-      if (targets[i + 1]! >= (this.#ends.get(target)?.length ?? target.base)) return false;
+      if (targets[i + 1]! >= (this.#points.get(target)?.length ?? target.base)) return false;
       const erases = KINDS[operation.kind] === 'erase';
       if (erases && !this.#scope.mayErase(log.name.author, target.name.author)) continue;
-      kills.push([dotOf(target.index, targets[i + 1]!), erases ? ALL : targets[i + 2]!]);
+      superseded.push([makeDot(target.index, targets[i + 1]!), erases ? ALL : targets[i + 2]!]);
     }
-    if (this.#alone && KINDS[operation.kind] === 'delete') {
-      this.#deleted.set(dotOf(log.logs[operation.recordLog]!, operation.recordSeq), dotOf(log.index, sequence));
+    if (this.#isSoleReplica && KINDS[operation.kind] === 'delete') {
+      this.#deleted.set(makeDot(log.logs[operation.recordLog]!, operation.recordSeq), makeDot(log.index, sequence));
     }
-    for (const [dot, mask] of kills) this.#dead.set(dot, ((this.#dead.get(dot) ?? 0) | mask) >>> 0);
+    for (const [dot, mask] of superseded) this.#supersededMasks.set(dot, ((this.#supersededMasks.get(dot) ?? 0) | mask) >>> 0);
     return true;
   }
 
   /** Drops a deleted record entirely if its tombstone `dot` is all that is still live. */
-  #bury(record: LocalDot, dot: LocalDot): void {
+  #dropTombstone(record: LocalDot, dot: LocalDot): void {
     const live = this.#scope.fold.record(record)?.live;
     if (live?.length !== 2 || live[0] !== dot) return;
-    this.#dead.set(dot, ALL);
+    this.#supersededMasks.set(dot, ALL);
     this.#scope.fold.forget(record);
   }
 
   /** Whether the operation just read supersedes an existing row of a log that this compaction does not change. */
-  #holds(log: Log): boolean {
+  #supersedesOldRow(log: Log): boolean {
     const { recordLog, recordSeq, creationMask, supersedes } = this.#operation;
     const isRow = (number: number, sequence: number): boolean => {
       const target = this.#scope.logs[log.logs[number]!]!;
-      return sequence < target.base && !this.#ends.has(target) && target.row(sequence) !== -1;
+      return sequence < target.base && !this.#points.has(target) && target.row(sequence) !== -1;
     };
     if (creationMask !== 0 && isRow(recordLog, recordSeq)) return true;
     for (let i = 0; i < supersedes.length; i += 3) if (isRow(supersedes[i]!, supersedes[i + 1]!)) return true;
@@ -164,18 +164,18 @@ export class Cut {
   }
 
   /** Selects the operations to keep as rows, each with the mask of its live items. */
-  *#rows(log: Log, end: number): Generator<void, Rows> {
+  *#selectRows(log: Log, end: number): Generator<void, KeptRows> {
     const kept: number[] = [];
     const masks: number[] = [];
     const bare = new Set<number>();
     let names = 0;
     const keep = (sequence: number, items: number): void => {
-      const dot = dotOf(log.index, sequence);
-      const mask = (items & ~(this.#dead.get(dot) ?? 0)) >>> 0;
+      const dot = makeDot(log.index, sequence);
+      const mask = (items & ~(this.#supersededMasks.get(dot) ?? 0)) >>> 0;
       // Also keep the operation that created a live record, because it has the creation time, and any operation that supersedes a
       // row of an earlier compaction, so that the row stays superseded.
-      const begins = this.#operation.creates && (this.#scope.fold.record(dot)?.live.length ?? 0) > 0;
-      if (mask === 0 && !begins && !this.#holds(log) && sequence !== end - 1) return;
+      const createsLiveRecord = this.#operation.creates && (this.#scope.fold.record(dot)?.live.length ?? 0) > 0;
+      if (mask === 0 && !createsLiveRecord && !this.#supersedesOldRow(log) && sequence !== end - 1) return;
       if (mask === 0) bare.add(sequence);
       kept.push(sequence);
       masks.push(mask);
@@ -195,7 +195,7 @@ export class Cut {
 }
 
 /** An operation that is kept in the compacted prefix of a log. */
-export interface Row {
+export interface CompactedRow {
   readonly sequence: number;
   /** The bit mask of its items that no compacted operation supersedes. `ms` and `count` are its hybrid timestamp. */
   readonly mask: number;
@@ -211,18 +211,18 @@ export interface Row {
 }
 
 /** The compacted prefix of a log, independent of any scope. */
-export interface CutLog {
+export interface CompactedLog {
   readonly name: LogName;
   /** The author's signature at the compaction point. */
-  readonly mark: Mark;
+  readonly mark: SignedHead;
   /** The logs that the compacted operations referred to, in order of first reference. */
   readonly named: readonly LogName[];
   /** In ascending order. Always includes the last operation before the compaction point. */
-  readonly rows: readonly Row[];
+  readonly rows: readonly CompactedRow[];
 }
 
 /** Returns an operation of the log as a row. The row shares the log's buffer. */
-export function rowOf(log: Log, sequence: number, mask: number): Row {
+export function operationAsRow(log: Log, sequence: number, mask: number): CompactedRow {
   const row = log.row(sequence);
   return {
     sequence,
@@ -237,37 +237,37 @@ export function rowOf(log: Log, sequence: number, mask: number): Row {
 }
 
 /** Returns the compacted prefix of a log. The result is valid until the log changes. */
-export function cutOf(scope: Scope, log: Log): CutLog {
+export function compactedPrefix(scope: Scope, log: Log): CompactedLog {
   const [mark] = log.marks;
   assert(log.base > 0 && mark?.length === log.base, 'the log has not been compacted');
   return {
     name: log.name,
     mark,
     named: log.logs.slice(1, log.keptNames + 1).map((index) => scope.logs[index]!.name),
-    rows: Array.from(log.kept, (sequence, i) => rowOf(log, sequence, log.keptMasks[i]!)),
+    rows: Array.from(log.kept, (sequence, i) => operationAsRow(log, sequence, log.keptMasks[i]!)),
   };
 }
 
 /** Encodes the compacted prefix of a log. */
-export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
-  const { name, mark, named, rows } = cutOf(scope, log);
-  to.raw(name.author);
-  for (const number of [name.epoch, mark.length]) to.whole(number);
-  to.raw(mark.chain);
-  to.raw(mark.signature);
-  to.whole(named.length);
+export function writeCompactedLog(writer: ByteWriter, scope: Scope, log: Log): void {
+  const { name, mark, named, rows } = compactedPrefix(scope, log);
+  writer.raw(name.author);
+  for (const number of [name.epoch, mark.length]) writer.varint(number);
+  writer.raw(mark.chain);
+  writer.raw(mark.signature);
+  writer.varint(named.length);
   for (const { author, epoch } of named) {
-    to.raw(author);
-    to.whole(epoch);
+    writer.raw(author);
+    writer.varint(epoch);
   }
-  to.whole(rows.length);
+  writer.varint(rows.length);
   let last = 0;
   for (const { sequence, mask, ms, count, low, high, stripped, bytes } of rows) {
-    for (const number of [sequence - last, mask, ms, count, low >>> 0, high >>> 0]) to.whole(number);
+    for (const number of [sequence - last, mask, ms, count, low >>> 0, high >>> 0]) writer.varint(number);
     last = sequence;
-    to.byte(stripped ? 1 : 0);
-    to.whole(bytes.length);
-    to.raw(bytes);
+    writer.byte(stripped ? 1 : 0);
+    writer.varint(bytes.length);
+    writer.raw(bytes);
   }
 }
 
@@ -275,35 +275,35 @@ export function writeCut(to: ByteWriter, scope: Scope, log: Log): void {
  * Restores a compacted prefix from the host's own store. Read all prefixes first, then call `fold.clear`, then load later
  * operations.
  */
-export function readCut(from: ByteReader, scope: Scope): Log | null {
-  const cut = parseCut(from, scope);
-  return cut === null ? null : beginCut(cut, scope);
+export function restoreCompactedLog(reader: ByteReader, scope: Scope): Log | null {
+  const compacted = parseCompactedLog(reader, scope);
+  return compacted === null ? null : initFromCompactedLog(compacted, scope);
 }
 
 /** Decodes a compacted prefix, or returns null if it is malformed for this scope. The rows share the reader's buffer. */
-export function parseCut(from: ByteReader, { keys }: Scope): CutLog | null {
-  const author = from.raw(AUTHOR_BYTES).slice();
-  const [epoch, base] = [from.whole(), from.whole()];
-  const chain = from.raw(32).slice();
-  const signature = from.raw(SIGNATURE_BYTES).slice();
-  const names = from.whole();
-  if (from.bad || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || names > from.end - from.at) return null;
-  const named = Array.from({ length: names }, () => ({ author: from.raw(AUTHOR_BYTES).slice(), epoch: from.whole() }));
-  const length = from.whole();
-  if (from.bad || length === 0 || length > from.end - from.at || named.some((each) => each.epoch > EPOCH_MAX)) return null;
-  const rows: Row[] = [];
+export function parseCompactedLog(input: ByteReader, { keys }: Scope): CompactedLog | null {
+  const author = input.raw(AUTHOR_BYTES).slice();
+  const [epoch, base] = [input.varint(), input.varint()];
+  const chain = input.raw(32).slice();
+  const signature = input.raw(SIGNATURE_BYTES).slice();
+  const names = input.varint();
+  if (input.failed || epoch > EPOCH_MAX || base === 0 || base > SEQUENCE_MAX || names > input.end - input.at) return null;
+  const named = Array.from({ length: names }, () => ({ author: input.raw(AUTHOR_BYTES).slice(), epoch: input.varint() }));
+  const length = input.varint();
+  if (input.failed || length === 0 || length > input.end - input.at || named.some((each) => each.epoch > EPOCH_MAX)) return null;
+  const rows: CompactedRow[] = [];
   const operation = new OperationReader();
   let sequence = 0;
   while (rows.length < length) {
-    const by = from.whole();
-    sequence += by;
-    if ((rows.length > 0 && by === 0) || sequence >= base) return null;
-    const [mask, ms, count, low, high] = [from.whole() >>> 0, from.whole(), from.whole(), from.whole() | 0, from.whole() | 0];
-    const stripped = from.byte() === 1;
-    const bytes = from.raw(from.whole());
+    const delta = input.varint();
+    sequence += delta;
+    if ((rows.length > 0 && delta === 0) || sequence >= base) return null;
+    const [mask, ms, count, low, high] = [input.varint() >>> 0, input.varint(), input.varint(), input.varint() | 0, input.varint() | 0];
+    const stripped = input.byte() === 1;
+    const bytes = input.raw(input.varint());
     const reader = new ByteReader(bytes);
-    if (from.bad || !operation.header(reader, 0, -1, Infinity) || !namesAtMost(operation, names)) return null;
-    if (stripped ? bytes.length - reader.at !== 32 : !operation.walk(reader) || reader.at !== bytes.length) return null;
+    if (input.failed || !operation.readHeader(reader, 0, -1, Infinity) || !refersToKnownLogs(operation, names)) return null;
+    if (stripped ? bytes.length - reader.at !== 32 : !operation.skipPayload(reader) || reader.at !== bytes.length) return null;
     if (operation.sealed !== (keys !== null && operation.payloadLength > 0)) return null;
     if (operation.sealed && !stripped) keys!.used.add(operation.key);
     rows.push({ sequence, mask, ms, count, low, high, stripped, bytes });
@@ -312,7 +312,7 @@ export function parseCut(from: ByteReader, { keys }: Scope): CutLog | null {
 }
 
 /** Whether an operation refers only to its own log and to the first `names` entries in its log's table of referenced logs. */
-function namesAtMost({ recordLog, supersedes, sources }: OperationReader, names: number): boolean {
+function refersToKnownLogs({ recordLog, supersedes, sources }: OperationReader, names: number): boolean {
   for (let i = 0; i < supersedes.length; i += 3) if (supersedes[i]! > names) return false;
   for (let i = 0; i < sources.length; i += 2) if (sources[i]! > names) return false;
   return recordLog <= names;
@@ -322,9 +322,9 @@ function namesAtMost({ recordLog, supersedes, sources }: OperationReader, names:
  * Initializes an empty log from a compacted prefix. Returns null if the log is not empty, or the author did not sign this length
  * and chain. The rows are not verified here.
  */
-export function beginCut({ name, mark, named, rows }: CutLog, scope: Scope): Log | null {
+export function initFromCompactedLog({ name, mark, named, rows }: CompactedLog, scope: Scope): Log | null {
   const log = scope.ensure(name);
-  if (log.length > 0 || !log.begin(mark, rows.at(-1)!)) return null;
+  if (log.length > 0 || !log.startAtCompaction(mark, rows.at(-1)!)) return null;
   const { length } = rows;
   const size = rows.reduce((sum, { bytes }) => sum + bytes.length, 0);
   log.bytes = new Uint8Array(size);
@@ -349,13 +349,13 @@ export function beginCut({ name, mark, named, rows }: CutLog, scope: Scope): Log
     log.stripped.add(row.sequence);
     log.erasing.add(row.sequence);
   }
-  use(log.usage, length, size);
+  addUsage(log.usage, length, size);
   // Rebuild the table of referenced logs in its original order, because the rows' headers refer to logs by their position in it.
   for (const each of named) {
     const { index } = scope.ensure(each);
     const number = log.logs.push(index) - 1;
     if (!log.numbers.has(index)) log.numbers.set(index, number);
   }
-  scope.headMoved(log);
+  scope.updateHead(log);
   return log;
 }

@@ -11,13 +11,13 @@ import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { mayRead, mayWrite, type ScopeSettings } from './access.ts';
 import type { MemoryConfig } from './config.ts';
-import { type ConflictRule, type FoundConflict, takenSide } from './conflicts.ts';
-import { customText, saying } from './engram.ts';
-import type { EngramScope } from './engram-scope.ts';
+import { type ConflictRule, type FoundConflict, selectedSide } from './conflicts.ts';
+import { customText, formatAnswer } from './engram.ts';
+import type { EntryScope } from './engram-scope.ts';
 import { MERGED_FROM } from './erased-copies.ts';
-import { type Handling, type Heard, no, on, type Part, register, type Turn } from './part.ts';
-import type { Rights } from './rights.ts';
-import type { Scopes } from './scopes.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, coordinationActivity, type Turn } from './part.ts';
+import type { PolicyCheck } from './rights.ts';
+import type { ScopeRegistry } from './scopes.ts';
 
 export const CONFLICT_TABLE = 'conflict';
 /**
@@ -26,37 +26,37 @@ export const CONFLICT_TABLE = 'conflict';
  */
 export const CONFLICT_ACTIVITY = 'memory.on-conflict';
 
-export class Disputes implements Part {
+export class ConflictResolver implements MemoryPart {
   readonly name = 'conflict';
-  readonly #scopes: Scopes;
+  readonly #scopes: ScopeRegistry;
   readonly #config: MemoryConfig;
   readonly #host: string;
-  readonly #own: Uint8Array;
-  readonly #rights: Rights;
+  readonly #ownKey: Uint8Array;
+  readonly #rights: PolicyCheck;
   readonly #open: Map<string, memory.Conflict> = new Map();
   /** By conflict id, the coordination store key of the election that this host entered. */
-  readonly #held: Map<string, string> = new Map();
+  readonly #electionKeys: Map<string, string> = new Map();
   /** The conflicts that the handler is working on. `#queued` has those that wait for it. */
   readonly #merging = new Set<string>();
   readonly #queued = new Set<string>();
 
-  constructor(scopes: Scopes, config: MemoryConfig, host: string, own: Uint8Array, rights: Rights) {
+  constructor(scopes: ScopeRegistry, config: MemoryConfig, host: string, own: Uint8Array, rights: PolicyCheck) {
     this.#rights = rights;
     this.#scopes = scopes;
     this.#config = config;
     this.#host = host;
-    this.#own = own;
+    this.#ownKey = own;
   }
 
-  get handles(): readonly Handling[] {
-    return [on(memory.ResolveIntent, (data, heard) => this.#answer(data, heard))];
+  get handles(): readonly MessageHandler[] {
+    return [on(memory.ResolveIntent, (data, incoming) => this.#onResolveRequest(data, incoming))];
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
     if (table !== CONFLICT_TABLE) return;
     const conflict = value as unknown as memory.Conflict;
     this.#open.set(key, conflict);
-    if (!this.#asks(conflict.kind)) return;
+    if (!this.#needsDecision(conflict.kind)) return;
     // The conflict may have arrived while a command had the memory open, so the handler has not seen it yet.
     const wait = this.#config.conflicts[conflict.kind] === 'escalate' ? this.#config.askFor : 0;
     out.timer(`${this.name}/${key}`, Math.max(now, conflict.question?.until ?? now + wait));
@@ -67,7 +67,7 @@ export class Disputes implements Part {
   }
 
   /** Handles the conflicts that opened and closed in a scope. */
-  found(scope: EngramScope, opened: readonly FoundConflict[], closed: readonly string[], turn: Turn): void {
+  onConflictsChanged(scope: EntryScope, opened: readonly FoundConflict[], closed: readonly string[], turn: Turn): void {
     const { out, now } = turn;
     for (const each of closed) this.#close(each, 'memory', 'resolved', turn);
     for (const each of opened) {
@@ -78,20 +78,20 @@ export class Disputes implements Part {
         out.measure('skein_memory_conflicts_resolved_total', 1);
         continue;
       }
-      const conflict = this.#shown(scope, each);
+      const conflict = this.#toConflictRecord(scope, each);
       this.#put(conflict, out);
       for (const audience of this.#config.listeners) {
         out.send({ contract: memory.ConflictEvent, data: conflict, audience, subject: scope.name });
       }
-      if (!this.#asks(each.kind)) continue;
-      const place = this.#config.arbiter === 'register' ? 0 : placeOf(this.#host, each.id, this.#scopes.settings(scope.name));
-      if (place === 0) this.#contend(conflict, turn);
-      else out.timer(`${this.name}/${each.id}`, now + this.#config.askFor * place);
+      if (!this.#needsDecision(each.kind)) continue;
+      const rank = this.#config.arbiter === 'register' ? 0 : hostRank(this.#host, each.id, this.#scopes.settings(scope.name));
+      if (rank === 0) this.#runElection(conflict, turn);
+      else out.timer(`${this.name}/${each.id}`, now + this.#config.askFor * rank);
     }
   }
 
   /** Closes stored conflicts that the scope no longer has, such as those resolved just before a crash. */
-  lookAgain(scope: EngramScope, turn: Turn): void {
+  closeStale(scope: EntryScope, turn: Turn): void {
     const open = new Set([...scope.conflicts()].map(({ id }) => id));
     for (const { id, scope: name } of this.#open.values()) {
       if (name === scope.name && !open.has(id)) this.#close(id, 'memory', 'resolved', turn);
@@ -105,10 +105,10 @@ export class Disputes implements Part {
   timer(key: string, turn: Turn): void {
     const id = key.slice(this.name.length + 1);
     const conflict = this.#open.get(id);
-    if (conflict === undefined) return this.#letGo(id, turn);
+    if (conflict === undefined) return this.#releaseElection(id, turn);
     if (conflict.question !== null) this.#put({ ...conflict, question: null }, turn.out);
-    else if (this.#scopes.behind) turn.out.timer(key, turn.now + CATCH_UP_MS);
-    else this.#contend(conflict, turn);
+    else if (this.#scopes.hasPendingWork) turn.out.timer(key, turn.now + CATCH_UP_MS);
+    else this.#runElection(conflict, turn);
   }
 
   outcome(key: string, outcome: Outcome, turn: Turn): void {
@@ -121,31 +121,31 @@ export class Disputes implements Part {
     const value = outcome.status === 'done' ? outcome.value : null;
     if (conflict === undefined) return;
     if (election !== undefined) {
-      if (value === this.#host) return this.#ask(conflict, turn);
-      this.#held.delete(id);
+      if (value === this.#host) return this.#requestDecision(conflict, turn);
+      this.#electionKeys.delete(id);
       turn.out.timer(`${this.name}/${id}`, turn.now + this.#config.askFor);
     } else if (memory.ResolveIntent.check({ conflict: id, verdict: value }) || isMergedFact(value)) {
       this.#resolve(conflict, value as memory.Verdict, this.#host, turn);
     } else if (typeof (value as { ask?: unknown } | null)?.ask === 'string') {
-      this.#question(conflict, (value as { ask: string }).ask, turn);
+      this.#askPerson(conflict, (value as { ask: string }).ask, turn);
     }
   }
 
-  #asks(kind: memory.ConflictKind): boolean {
+  #needsDecision(kind: memory.ConflictKind): boolean {
     return this.#config.handler || this.#config.conflicts[kind] === 'escalate';
   }
 
   /** Handles the conflict if this host wins the election. Without a coordination store, handles it at once. */
-  #contend(conflict: memory.Conflict, turn: Turn): void {
-    if (this.#config.arbiter === 'ledger') return this.#ask(conflict, turn);
+  #runElection(conflict: memory.Conflict, turn: Turn): void {
+    if (this.#config.arbiter === 'ledger') return this.#requestDecision(conflict, turn);
     const round = Math.floor(turn.now / this.#config.askFor);
     const key = `memory/conflict/${conflict.id}/${round}`;
-    this.#held.set(conflict.id, key);
-    turn.out.perform(`${this.name}/${conflict.id}/election`, register({ key, value: this.#host }, turn.now));
+    this.#electionKeys.set(conflict.id, key);
+    turn.out.perform(`${this.name}/${conflict.id}/election`, coordinationActivity({ key, value: this.#host }, turn.now));
   }
 
-  #ask(conflict: memory.Conflict, turn: Turn): void {
-    if (this.#config.conflicts[conflict.kind] === 'escalate') this.#question(conflict, null, turn);
+  #requestDecision(conflict: memory.Conflict, turn: Turn): void {
+    if (this.#config.conflicts[conflict.kind] === 'escalate') this.#askPerson(conflict, null, turn);
     if (!this.#config.handler) return;
     this.#queued.add(conflict.id);
     this.#mergeQueued(turn);
@@ -161,13 +161,13 @@ export class Disputes implements Part {
   }
 
   #merge(open: memory.Conflict, { now, out }: Turn): void {
-    const { sides = [] } = [...this.#scopes.use(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
+    const { sides = [] } = [...this.#scopes.getForWrite(open.scope, out).conflicts()].find(({ id }) => id === open.id) ?? {};
     if (sides.length === 0) return; // resolved in the meantime
     const payload: memory.ConflictToMerge = {
       ...open,
       sides: sides.map((each) => {
-        const side = this.#side(each, sides.length);
-        return { ...side, object: each.object, truncated: side.text !== saying(each) };
+        const side = this.#toConflictSide(each, sides.length);
+        return { ...side, object: each.object, truncated: side.text !== formatAnswer(each) };
       }),
     };
     this.#merging.add(open.id);
@@ -181,9 +181,9 @@ export class Disputes implements Part {
     });
   }
 
-  #question(conflict: memory.Conflict, text: string | null, { now, out }: Turn): void {
+  #askPerson(conflict: memory.Conflict, text: string | null, { now, out }: Turn): void {
     const until = now + this.#config.askFor;
-    const asked = { ...conflict, question: questionOf(conflict, text, until) };
+    const asked = { ...conflict, question: buildQuestion(conflict, text, until) };
     this.#put(asked, out);
     for (const audience of this.#config.listeners) {
       out.send({ contract: memory.ConflictEvent, data: asked, audience, subject: conflict.scope });
@@ -191,21 +191,21 @@ export class Disputes implements Part {
     out.timer(`${this.name}/${conflict.id}`, until);
   }
 
-  #answer({ conflict: id, verdict }: { conflict: string; verdict: memory.Verdict }, heard: Heard): memory.MemoryAnswer {
-    const { speaker } = heard;
+  #onResolveRequest({ conflict: id, verdict }: { conflict: string; verdict: memory.Verdict }, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester } = incoming;
     const conflict = this.#open.get(id);
     const settings = conflict === undefined ? null : this.#scopes.settings(conflict.scope);
-    if (conflict === undefined || !mayRead(speaker, conflict.scope, settings!)) {
-      return no('not-found', `there is no open conflict ${id}: it was resolved, or ${speaker.name} may not read it`);
+    if (conflict === undefined || !mayRead(requester, conflict.scope, settings!)) {
+      return errorAnswer('not-found', `there is no open conflict ${id}: it was resolved, or ${requester.name} may not read it`);
     }
-    if (!mayWrite(speaker, conflict.scope, settings!))
-      return no('denied', `${speaker.name} has read-only access to ${conflict.scope}`);
-    const denied = this.#rights.refusal(heard, conflict.scope);
+    if (!mayWrite(requester, conflict.scope, settings!))
+      return errorAnswer('denied', `${requester.name} has read-only access to ${conflict.scope}`);
+    const denied = this.#rights.refusal(incoming, conflict.scope);
     if (denied !== null) return denied;
-    const answer = this.#resolve(conflict, verdict, speaker.name, heard);
-    const { subject } = heard.envelope; // the person on whose behalf the agent acts
-    const who = { by: subject === '' ? speaker.name : subject, agent: speaker.name };
-    if (answer.ok) heard.out.audit({ kind: 'decision', body: { memory: 'resolved', conflict: id, ...who } });
+    const answer = this.#resolve(conflict, verdict, requester.name, incoming);
+    const { subject } = incoming.envelope; // the person on whose behalf the agent acts
+    const attribution = { by: subject === '' ? requester.name : subject, agent: requester.name };
+    if (answer.ok) incoming.out.audit({ kind: 'decision', body: { memory: 'resolved', conflict: id, ...attribution } });
     return answer;
   }
 
@@ -216,50 +216,50 @@ export class Disputes implements Part {
     by: string,
     { now, out }: Turn,
   ): memory.MemoryAnswer {
-    const scope = this.#scopes.use(conflict.scope, out);
+    const scope = this.#scopes.getForWrite(conflict.scope, out);
     const found = [...scope.conflicts()].find(({ id }) => id === conflict.id);
-    if (found === undefined) return no('not-found', `conflict ${conflict.id} has already been resolved`);
-    const taken = takenSide(found, verdict, this.#own);
-    const engrams = new Set(found.sides.map(({ engram }) => engram));
-    const [first] = engrams;
-    const all = 'text' in verdict ? verdict.text : found.sides.toReversed().map(saying).join('\n');
+    if (found === undefined) return errorAnswer('not-found', `conflict ${conflict.id} has already been resolved`);
+    const selected = selectedSide(found, verdict, this.#ownKey);
+    const entryIds = new Set(found.sides.map(({ engram }) => engram));
+    const [first] = entryIds;
+    const mergedText = 'text' in verdict ? verdict.text : found.sides.toReversed().map(formatAnswer).join('\n');
     const merges = 'text' in verdict || ('take' in verdict && verdict.take === 'merge');
-    if (taken === null && !merges) {
+    if (selected === null && !merges) {
       if (!('take' in verdict) || verdict.take !== 'both') {
-        return no('invalid', `conflict ${conflict.id} has no such side: it has ${found.sides.length}, numbered from 0`);
+        return errorAnswer('invalid', `conflict ${conflict.id} has no such side: it has ${found.sides.length}, numbered from 0`);
       }
       // Record the decision to keep all sides in the scope itself, so that no other replica asks again.
-      for (const id of engrams) scope.change(id, [{ field: 'kept', add: found.id }], now);
+      for (const id of entryIds) scope.change(id, [{ field: 'kept', add: found.id }], now);
       this.#close(conflict.id, by, 'both', { now, out });
       return { ok: true, scope: scope.name };
     }
-    const side = found.sides.find((each) => each.dot === taken?.dot);
+    const side = found.sides.find((each) => each.dot === selected?.dot);
     const winner = side?.engram ?? first!;
     // A host cannot be an author in an agent's scope, so a handler's merge is attributed to the host's first operator.
-    const author = taken?.author ?? (by === this.#host ? (this.#config.operators[0] ?? by) : by);
-    const text = taken?.text ?? all;
+    const author = selected?.author ?? (by === this.#host ? (this.#config.operators[0] ?? by) : by);
+    const text = selected?.text ?? mergedText;
     if (text.length > memory.TEXT_CHARS_MAX) {
       const what = `the merged text would have ${text.length} characters, and the limit is ${memory.TEXT_CHARS_MAX}`;
-      return no('invalid', `${what}: choose a side, or give a shorter text`);
+      return errorAnswer('invalid', `${what}: choose a side, or give a shorter text`);
     }
-    const confidence = taken?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
+    const confidence = selected?.confidence ?? Math.min(...found.sides.map((each) => each.confidence));
     // The fact's object must reflect the resolution, instead of keeping one side's value.
     const objects = new Set(found.sides.flatMap(({ object: each }) => each ?? []));
     const given = 'object' in verdict ? verdict.object : 'text' in verdict ? verdict.text : [...objects].join(', ');
-    const said = taken?.object ?? (objects.size === 0 ? null : given);
-    const object = said === null ? {} : { object: said.slice(0, OBJECT_CHARS_MAX) };
-    if (engrams.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
+    const resolvedObject = selected?.object ?? (objects.size === 0 ? null : given);
+    const object = resolvedObject === null ? {} : { object: resolvedObject.slice(0, OBJECT_CHARS_MAX) };
+    if (entryIds.size === 1 || merges) scope.resolve(winner, { author, text, confidence, ...object }, now);
     // Link to the quoted sides, so that erasing one of them also erases the merged text.
     const quoted = found.sides.filter((each) => merges && each.engram !== winner && text.includes(each.text));
     const links = quoted.map(({ engram: to }) => ({ kind: MERGED_FROM, to }));
     if (links.length > 0) scope.update(winner, { author, links, sources: links.map(({ to }) => to) }, now);
     // Also archive duplicates of the losing values. A conflict lists only some of them, and the rest would reopen it.
     const lost = found.sides.filter((each) => each.object !== side?.object).map(({ engram }) => engram);
-    const repeated = engrams.size > 1 ? scope.repetitionsOf(lost) : [];
-    for (const id of new Set([...engrams, ...repeated])) if (id !== winner) scope.archive(id, true, now);
+    const repeated = entryIds.size > 1 ? scope.findDuplicates(lost) : [];
+    for (const id of new Set([...entryIds, ...repeated])) if (id !== winner) scope.archive(id, true, now);
     // A concurrent resolution may have archived this winner in favour of another. Unarchive it, so that the last resolution wins
     // and one value always remains.
-    if (engrams.size > 1) scope.archive(winner, false, now);
+    if (entryIds.size > 1) scope.archive(winner, false, now);
     const how = 'take' in verdict ? verdict.take : 'side' in verdict ? `side ${verdict.side}` : 'new words';
     this.#close(conflict.id, by, how, { now, out });
     return { ok: true, id: winner, scope: scope.name };
@@ -271,7 +271,7 @@ export class Disputes implements Part {
     this.#open.delete(id);
     out.put(CONFLICT_TABLE, id, null);
     // Keep the election key for a while, or hosts that see the conflict before its resolution would ask again.
-    out.timer(`${this.name}/${id}`, this.#held.has(id) ? now + this.#config.askFor : null);
+    out.timer(`${this.name}/${id}`, this.#electionKeys.has(id) ? now + this.#config.askFor : null);
     out.measure('skein_memory_conflicts_resolved_total', 1);
     for (const audience of this.#config.listeners) {
       const data = { conflict: id, scope: conflict.scope, by, how };
@@ -279,10 +279,10 @@ export class Disputes implements Part {
     }
   }
 
-  #letGo(id: string, { now, out }: Turn): void {
-    const held = this.#held.get(id);
-    if (held !== undefined) out.perform(`${this.name}/${id}/end`, register({ key: held, value: null }, now));
-    this.#held.delete(id);
+  #releaseElection(id: string, { now, out }: Turn): void {
+    const held = this.#electionKeys.get(id);
+    if (held !== undefined) out.perform(`${this.name}/${id}/end`, coordinationActivity({ key: held, value: null }, now));
+    this.#electionKeys.delete(id);
   }
 
   #put(conflict: memory.Conflict, out: Effects): void {
@@ -290,21 +290,21 @@ export class Disputes implements Part {
     out.put(CONFLICT_TABLE, conflict.id, conflict);
   }
 
-  #shown(scope: EngramScope, { id, kind, about, sides }: FoundConflict): memory.Conflict {
+  #toConflictRecord(scope: EntryScope, { id, kind, about, sides }: FoundConflict): memory.Conflict {
     return {
       id,
       scope: scope.name,
       kind,
       about: about.slice(0, 1024),
-      sides: sides.map((each) => this.#side(each, sides.length)),
+      sides: sides.map((each) => this.#toConflictSide(each, sides.length)),
       question: null,
     };
   }
 
-  #side(side: FoundConflict['sides'][number], count: number): memory.ConflictSide {
+  #toConflictSide(side: FoundConflict['sides'][number], count: number): memory.ConflictSide {
     const { engram: id, author, confidence, at, key } = side;
-    const text = saying(side).slice(0, Math.floor(SIDES_CHARS_MAX / count));
-    return { id, author, text, confidence, at, local: key.every((byte, i) => byte === this.#own[i]) };
+    const text = formatAnswer(side).slice(0, Math.floor(SIDES_CHARS_MAX / count));
+    return { id, author, text, confidence, at, local: key.every((byte, i) => byte === this.#ownKey[i]) };
   }
 }
 
@@ -328,8 +328,8 @@ export function isMergedFact(value: unknown): value is memory.MergedFact {
   return object !== undefined && Object.keys(rest).length === 0 && memory.LearnIntent.check({ text, object });
 }
 
-function questionOf({ about, sides }: memory.Conflict, said: string | null, until: Millis): memory.Conflict['question'] {
-  const text = said ?? `${sides.length} memories contradict each other about ${about}. Which one is correct?`;
+function buildQuestion({ about, sides }: memory.Conflict, mergedText: string | null, until: Millis): memory.Conflict['question'] {
+  const text = mergedText ?? `${sides.length} memories contradict each other about ${about}. Which one is correct?`;
   return {
     text: text.slice(0, 2048),
     options: sides.length === 2 ? ['Local', 'Remote', 'Both'] : ['Newest', 'Merge', 'Both'],
@@ -338,7 +338,7 @@ function questionOf({ about, sides }: memory.Conflict, said: string | null, unti
 }
 
 /** Returns this host's position in the order in which the scope's hosts handle the conflict. */
-function placeOf(host: string, conflict: string, { replicas, members }: ScopeSettings): number {
+function hostRank(host: string, conflict: string, { replicas, members }: ScopeSettings): number {
   const own = sha256Hex(`${conflict} ${host}`);
   const others = new Set([...replicas, ...(members ?? [])].map((each) => each.host));
   others.delete(host);

@@ -5,7 +5,7 @@
 import { equalJson, type Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
 import { compareStamps, type HybridStamp } from '../../../core/structures/index.ts';
-import { ALONE, isUserScope } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, isUserScope } from './access.ts';
 import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './cold-summary.ts';
 
 export interface StoredScopes {
@@ -29,7 +29,7 @@ export function readScopes(stored: RecordSource): StoredScopes {
   for (const { key, value } of eachRecord(stored, 'scope')) {
     for (; next !== undefined && next.key < key; next = summaries.next().value) keep(SUMMARY_TABLE, next.key, next.value);
     const summary = next?.key === key ? (next.value as unknown as ScopeSummary) : null;
-    if (summary?.isEager === false && isUserScope(key) && equalJson(value, ALONE)) {
+    if (summary?.isEager === false && isUserScope(key) && equalJson(value, DEFAULT_SCOPE_SETTINGS)) {
       dormant.push(key);
       if (stamp === null || compareStamps(summary.stamp, stamp) > 0) ({ stamp } = summary);
       next = summaries.next().value;

@@ -12,13 +12,13 @@
  *   value            base64; data that exceeds one record is split into parts
  */
 import { assert, base64, concat, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
-import { readCut, writeCut } from './cut.ts';
+import { restoreCompactedLog, writeCompactedLog } from './cut.ts';
 import { ByteReader, type ByteWriter, withWriter } from './lanes.ts';
 import { type Log, readSegment, type Segment, writeSegment } from './log.ts';
 import type { Scope } from './scope.ts';
 
 /** How many chunks of one level are merged into one of the next. */
-const TOGETHER = 8;
+const MERGE_FACTOR = 8;
 const FULL_BYTES = 32_768; // a chunk this large is not merged again: its signature and record overhead are negligible
 const RECORD_BYTES = 5 * FULL_BYTES; // the target size of a chunk; loading verifies one signature per chunk
 const LEVELS = 4; // 8^4 operations of the smallest size fill a record
@@ -49,12 +49,12 @@ export class ScopeLogs {
   readonly #prefix: string;
   readonly #chunks: Map<Log, Chunk[]> = new Map();
   /** By log, the stored compaction point and the number of records that the compacted prefix occupies. */
-  readonly #cuts: Map<Log, { readonly base: number; readonly parts: number }> = new Map();
+  readonly #storedPrefixes: Map<Log, { readonly base: number; readonly parts: number }> = new Map();
 
   /** `generation` counts how often the scope was replaced by a merge with a snapshot. Each generation has its own keys. */
   constructor(scope: Scope, generation = 0) {
     this.#scope = scope;
-    this.#prefix = `${prefixOf(hex(scope.hash.subarray(0, 8)), generation)}/`;
+    this.#prefix = `${scopeKeyPrefix(hex(scope.hash.subarray(0, 8)), generation)}/`;
   }
 
   /** The common prefix of this scope's record keys. */
@@ -73,8 +73,8 @@ export class ScopeLogs {
       if (left <= 0) return;
       left -= 1;
       changed.delete(log);
-      const chunks = this.#chunksOf(log);
-      this.#cut(log, chunks, put);
+      const chunks = this.#chunksFor(log);
+      this.#saveCompactedPrefix(log, chunks, put);
       for (const chunk of chunks) {
         if (log.rewritten.size === 0) break;
         const within = [...log.rewritten].filter((each) => each >= chunk.from && each < chunk.to);
@@ -84,17 +84,17 @@ export class ScopeLogs {
       log.rewritten.clear();
       this.#append(log, chunks, put);
       const fork = forks.get(log);
-      if (fork !== undefined) put(`${this.#keyOf(log)}/fork`, base64(fork));
+      if (fork !== undefined) put(`${this.#logKey(log)}/fork`, base64(fork));
     }
   }
 
   /** Calls `drop` for every stored record, one per step. Used after a new generation has replaced this one. */
-  *forget(drop: (key: string) => void): Generator<void, void> {
+  *dropAll(drop: (key: string) => void): Generator<void, void> {
     for (const [log, chunks] of this.#chunks) {
-      for (const chunk of chunks) for (let part = 0; part < chunk.parts; part++) yield drop(this.#partOf(log, chunk, part));
+      for (const chunk of chunks) for (let part = 0; part < chunk.parts; part++) yield drop(this.#chunkPartKey(log, chunk, part));
     }
-    for (const [log, { parts }] of this.#cuts) for (let part = 0; part < parts; part++) yield drop(this.#cutOf(log, part));
-    for (const log of this.#scope.forks.keys()) yield drop(`${this.#keyOf(log)}/fork`);
+    for (const [log, { parts }] of this.#storedPrefixes) for (let part = 0; part < parts; part++) yield drop(this.#compactedPartKey(log, part));
+    for (const log of this.#scope.forks.keys()) yield drop(`${this.#logKey(log)}/fork`);
   }
 
   /** Loads this scope's records and ignores those of other scopes. The records must be sorted by key. */
@@ -102,16 +102,16 @@ export class ScopeLogs {
     const damaged: string[] = [];
     const forks: (readonly [string, Uint8Array])[] = [];
     const own = [...records].filter(({ key }) => key.startsWith(this.#prefix));
-    let operations = this.#loadCuts(own, damaged);
-    const logOf = (key: string): string => key.slice(0, this.#prefix.length + 16);
+    let operations = this.#loadCompactedPrefixes(own, damaged);
+    const logKeyPrefix = (key: string): string => key.slice(0, this.#prefix.length + 16);
     const sizes = new Map<string, number>();
     for (const { key, value } of own) {
       const bytes = typeof value === 'string' ? value.length * 0.75 : 0;
-      sizes.set(logOf(key), (sizes.get(logOf(key)) ?? 0) + bytes);
+      sizes.set(logKeyPrefix(key), (sizes.get(logKeyPrefix(key)) ?? 0) + bytes);
     }
     let first = '';
     let parts: Uint8Array[] = [];
-    const take = (): void => {
+    const loadSegment = (): void => {
       if (first === '') return;
       const from = new ByteReader(parts.length === 1 ? parts[0]! : concat(...parts));
       const segment = readSegment(from);
@@ -119,9 +119,9 @@ export class ScopeLogs {
       if (taken?.ok !== true) return void damaged.push(first);
       operations += taken.added;
       const log = this.#scope.log(segment!.name)!;
-      const chunks = this.#chunksOf(log);
-      if (chunks.length === 0) log.expect(Math.ceil(sizes.get(logOf(first))!) - segment!.bytes.length);
-      chunks.push(chunkOf(segment!, levelOf(segment!), parts.length));
+      const chunks = this.#chunksFor(log);
+      if (chunks.length === 0) log.preallocate(Math.ceil(sizes.get(logKeyPrefix(first))!) - segment!.bytes.length);
+      chunks.push(segmentToChunk(segment!, estimateLevel(segment!), parts.length));
     };
     this.#scope.fold.load(() => {
       for (const { key, value } of own) {
@@ -130,11 +130,11 @@ export class ScopeLogs {
         if (key.endsWith('/fork')) forks.push([key, bytes]);
         else if (!key.endsWith('.00')) parts.push(bytes);
         else {
-          take();
+          loadSegment();
           [first, parts] = [key, [bytes]];
         }
       }
-      take();
+      loadSegment();
     });
     for (const [key, proof] of forks) if (!this.#scope.takeFork(proof, now)) damaged.push(key);
     // A log that lost payloads while loading stays marked as changed and is rewritten, because earlier releases ignored erasures
@@ -144,7 +144,7 @@ export class ScopeLogs {
   }
 
   /** Loads the compacted prefixes. They must come first, because later operations of any log may refer to their rows. */
-  #loadCuts(records: Iterable<{ readonly key: string; readonly value: Json }>, damaged: string[]): number {
+  #loadCompactedPrefixes(records: Iterable<{ readonly key: string; readonly value: Json }>, damaged: string[]): number {
     const parts = new Map<string, Uint8Array[]>();
     for (const { key, value } of records) {
       const at = key.indexOf('/cut.');
@@ -154,9 +154,9 @@ export class ScopeLogs {
     }
     let operations = 0;
     for (const [key, each] of parts) {
-      const log = readCut(new ByteReader(concat(...each)), this.#scope);
+      const log = restoreCompactedLog(new ByteReader(concat(...each)), this.#scope);
       if (log === null) damaged.push(`${key}/cut.00`);
-      else this.#cuts.set(log, { base: log.base, parts: each.length });
+      else this.#storedPrefixes.set(log, { base: log.base, parts: each.length });
       operations += log?.kept.length ?? 0;
     }
     if (parts.size > 0) this.#scope.fold.clear();
@@ -164,23 +164,23 @@ export class ScopeLogs {
   }
 
   /** Stores the log's compacted prefix if it changed, and deletes or trims the chunks that it replaces. */
-  #cut(log: Log, chunks: Chunk[], put: PutLog): void {
-    const stored = this.#cuts.get(log);
+  #saveCompactedPrefix(log: Log, chunks: Chunk[], put: PutLog): void {
+    const stored = this.#storedPrefixes.get(log);
     const erased = [...log.rewritten].some((each) => each < log.base);
     if (log.base === (stored?.base ?? 0) && !erased) return;
     for (const chunk of log.base === stored?.base ? [] : chunks.splice(0)) {
-      if (chunk.from < log.base) for (let part = 0; part < chunk.parts; part++) put(this.#partOf(log, chunk, part), null);
+      if (chunk.from < log.base) for (let part = 0; part < chunk.parts; part++) put(this.#chunkPartKey(log, chunk, part), null);
       if (chunk.to <= log.base) continue;
       const left = chunk.from < log.base ? { ...chunk, from: log.base, parts: 0 } : chunk;
       if (left !== chunk) this.#put(log, left, put);
       chunks.push(left);
     }
     const parts = putParts(
-      (to) => writeCut(to, this.#scope, log),
+      (to) => writeCompactedLog(to, this.#scope, log),
       stored?.parts ?? 0,
-      (part, value) => put(this.#cutOf(log, part), value),
+      (part, value) => put(this.#compactedPartKey(log, part), value),
     );
-    this.#cuts.set(log, { base: log.base, parts });
+    this.#storedPrefixes.set(log, { base: log.base, parts });
   }
 
   /** Stores newly signed operations, merging them with the preceding small chunks once there are enough of those. */
@@ -190,15 +190,15 @@ export class ScopeLogs {
     let [kept, level] = [chunks.length, 0];
     for (let each = 0; each < LEVELS; each++) {
       const start = chunks.findLastIndex((chunk) => chunk.level > each) + 1;
-      if (kept - start + 1 < TOGETHER) break;
+      if (kept - start + 1 < MERGE_FACTOR) break;
       [kept, level] = [start, each + 1];
     }
     for (const chunk of chunks.splice(kept)) {
-      for (let part = 0; part < chunk.parts; part++) put(this.#partOf(log, chunk, part), null);
+      for (let part = 0; part < chunk.parts; part++) put(this.#chunkPartKey(log, chunk, part), null);
       from = Math.min(from, chunk.from);
     }
     for (let next = log.segment(from, RECORD_BYTES); next !== null; next = log.segment(from, RECORD_BYTES)) {
-      const chunk = chunkOf(next, level, 0);
+      const chunk = segmentToChunk(next, level, 0);
       chunks.push(chunk);
       this.#put(log, chunk, put);
       from = chunk.to;
@@ -210,27 +210,27 @@ export class ScopeLogs {
     chunk.parts = putParts(
       (to) => writeSegment(to, segment),
       chunk.parts,
-      (part, value) => put(this.#partOf(log, chunk, part), value),
+      (part, value) => put(this.#chunkPartKey(log, chunk, part), value),
     );
     assert(chunk.parts <= PARTS_MAX, `a segment of ${segment.bytes.length} bytes is too large to store: sign more often`);
   }
 
-  #chunksOf(log: Log): Chunk[] {
+  #chunksFor(log: Log): Chunk[] {
     let chunks = this.#chunks.get(log);
     if (chunks === undefined) this.#chunks.set(log, (chunks = []));
     return chunks;
   }
 
-  #keyOf(log: Log): string {
+  #logKey(log: Log): string {
     return this.#prefix + log.tag;
   }
 
-  #cutOf(log: Log, part: number): string {
-    return `${this.#keyOf(log)}/cut.${part.toString(16).padStart(4, '0')}`;
+  #compactedPartKey(log: Log, part: number): string {
+    return `${this.#logKey(log)}/cut.${part.toString(16).padStart(4, '0')}`;
   }
 
-  #partOf(log: Log, { from }: Chunk, part: number): string {
-    return `${this.#keyOf(log)}/${from.toString(16).padStart(8, '0')}.${part.toString(16).padStart(2, '0')}`;
+  #chunkPartKey(log: Log, { from }: Chunk, part: number): string {
+    return `${this.#logKey(log)}/${from.toString(16).padStart(8, '0')}.${part.toString(16).padStart(2, '0')}`;
   }
 }
 
@@ -251,16 +251,16 @@ function putParts(write: (to: ByteWriter) => void, before: number, put: (part: n
 }
 
 /** Returns the prefix of a scope's record keys, up to the first slash. */
-export function prefixOf(scopeKey: string, generation: number): string {
+export function scopeKeyPrefix(scopeKey: string, generation: number): string {
   return scopeKey + (generation === 0 ? '' : `.${generation}`);
 }
 
-function chunkOf(segment: Segment, level: number, parts: number): Chunk {
+function segmentToChunk(segment: Segment, level: number, parts: number): Chunk {
   const { from, count, bytes, signature } = segment;
   return { from, to: from + count, signature, level: bytes.length < FULL_BYTES ? level : LEVELS, parts };
 }
 
 /** Estimates the merge level of a loaded segment as the base-8 logarithm of its operation count. */
-function levelOf({ count }: Segment): number {
+function estimateLevel({ count }: Segment): number {
   return Math.min(LEVELS - 1, Math.floor((31 - Math.clz32(count)) / 3));
 }

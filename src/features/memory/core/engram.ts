@@ -7,8 +7,8 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
-import { wholeOf } from './access.ts';
-import { DOT_LOG, type LocalDot } from './live-record.ts';
+import { baseScopeName } from './access.ts';
+import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
 import { FIELD_DELETED } from './operation.ts';
 import type { Scope } from './scope.ts';
 import type { FieldTerms } from './terms.ts';
@@ -30,7 +30,7 @@ const VALUES_MAX = 16; // competing values in an entry; a conflict lists no more
 /**
  * The fields of a memory and their CRDT kinds (see `FieldKind`). Append only, because operations refer to a field by its index.
  */
-export const ENGRAM_FIELDS: readonly FieldTerms[] = [
+export const ENTRY_FIELDS: readonly FieldTerms[] = [
   { name: 'type', kind: 'lww' },
   { name: 'author', kind: 'lww' },
   { name: 'text', kind: 'mvr' },
@@ -65,12 +65,12 @@ export const ENGRAM_FIELDS: readonly FieldTerms[] = [
   { name: 'imported', kind: 'lww' },
 ];
 
-function maskOf(...names: readonly string[]): number {
-  return ENGRAM_FIELDS.reduce((mask, { name }, field) => (names.includes(name) ? mask | (1 << field) : mask), 0);
+function fieldMask(...names: readonly string[]): number {
+  return ENTRY_FIELDS.reduce((mask, { name }, field) => (names.includes(name) ? mask | (1 << field) : mask), 0);
 }
 
 /** The fields to write to a memory. A null value clears the field. */
-export interface EngramDraft {
+export interface EntryDraft {
   readonly type?: memory.MemoryType;
   readonly author: string;
   readonly text?: string;
@@ -94,14 +94,14 @@ export interface EngramDraft {
   readonly imported?: readonly [key: string, at: number | null, author: string | null];
 }
 
-const SINGLE = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
-const LATER = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
+const MAIN_FIELDS = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
+const EXTRA_FIELDS = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
 export const CHANGES_PER_WRITE = 28; // an operation's item mask has 32 bits; further changes go into further operations
 
 /** Converts a draft to field changes, in batches of one operation each. With `creates`, null values are left out. */
-export function changesOf(draft: EngramDraft, creates = false): readonly (readonly Change[])[] {
+export function draftToChanges(draft: EntryDraft, creates = false): readonly (readonly Change[])[] {
   const changes: Change[] = [];
-  for (const field of [...SINGLE, ...LATER]) {
+  for (const field of [...MAIN_FIELDS, ...EXTRA_FIELDS]) {
     const value = draft[field];
     if (value !== undefined && !(creates && value === null)) changes.push({ field, set: value });
   }
@@ -117,21 +117,21 @@ export function changesOf(draft: EngramDraft, creates = false): readonly (readon
 }
 
 /** Formats an operation's id as `<log tag>.<sequence in base 36>`. A memory's id is that of the operation that created it. */
-export function idOf(scope: Scope, dot: LocalDot): string {
-  const log = scope.logs[Math.floor(dot / DOT_LOG)]!;
-  return `${log.tag}.${(dot % DOT_LOG).toString(36)}`;
+export function formatEntryId(scope: Scope, dot: LocalDot): string {
+  const log = scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
+  return `${log.tag}.${(dot % DOTS_PER_LOG).toString(36)}`;
 }
 
 /** Parses an id. Returns null if it is malformed or this replica does not know its log. */
-export function dotOfId(scope: Scope, id: string): LocalDot | null {
+export function parseEntryId(scope: Scope, id: string): LocalDot | null {
   const point = id.indexOf('.');
-  const log = point === -1 ? null : scope.logOf(id.slice(0, point));
+  const log = point === -1 ? null : scope.logByTag(id.slice(0, point));
   const at = Number.parseInt(id.slice(point + 1), 36);
-  return log === null || !Number.isSafeInteger(at) ? null : log.index * DOT_LOG + at;
+  return log === null || !Number.isSafeInteger(at) ? null : log.index * DOTS_PER_LOG + at;
 }
 
 /** One live value of a memory, from one write. */
-export interface Answered {
+export interface LiveAnswer {
   /** The id of the operation, as `<log>.<sequence>`. */
   readonly dot: string;
   readonly key: Uint8Array;
@@ -146,19 +146,19 @@ export interface Answered {
  * How to show several live values. `fork` shows the newest and marks the entry as contested. A `custom` function must be pure and
  * the same on every replica.
  */
-export type Choice =
+export type ConflictChoice =
   | 'newest'
   | 'highest-confidence'
   | 'merge'
   | 'fork'
-  | { readonly custom: (answers: readonly Answered[]) => string };
+  | { readonly custom: (answers: readonly LiveAnswer[]) => string };
 
 /** The host's rules for deriving entries. */
-export interface Reading {
+export interface DerivationRules {
   /** Whether a quorum of voters has signed this statement. `votes` are the record's unverified votes. */
   readonly certified: (scope: Scope, statement: Uint8Array, votes: readonly Value[]) => boolean;
   /** Set in a consensus group. Returns the hash that its members sign for a memory. */
-  readonly groupStatement?: ((engram: memory.EngramRecord) => Uint8Array) | undefined;
+  readonly groupStatement?: ((entry: memory.EngramRecord) => Uint8Array) | undefined;
   /** Returns `named` if this key may write under that name, otherwise null. */
   readonly speaker: (key: Uint8Array, named: string) => string | null;
   /** Returns an author's maximum authority. It must be the same on every replica, or they would choose different values. */
@@ -166,85 +166,85 @@ export interface Reading {
 }
 
 /** Returns a record's distinct live values, newest first. There are several if concurrent writes disagree. */
-export function answersOf(scope: Scope, view: RecordView, reading: Reading): readonly Answered[] {
+export function liveAnswers(scope: Scope, view: RecordView, rules: DerivationRules): readonly LiveAnswer[] {
   const texts = view.fields.get('text')?.items ?? [];
   const objects = view.fields.get('object')?.items ?? [];
-  const answers = new Map<string, Answered>();
+  const answers = new Map<string, LiveAnswer>();
   for (const item of [...texts, ...objects].toSorted((a, b) => byTime(b, a))) {
     const dot = dotText(item);
     if (answers.has(dot)) continue;
-    const same = (field: string): Value | undefined => of(view.fields.get(field), item);
-    const number = (field: string): number => whole(same(field) ?? shown(view, field), 1000);
-    const named = texted(same('author') ?? shown(view, 'author'));
+    const writtenWith = (field: string): Value | undefined => siblingValue(view.fields.get(field), item);
+    const number = (field: string): number => clampInteger(writtenWith(field) ?? fieldValue(view, field), 1000);
+    const named = asText(writtenWith('author') ?? fieldValue(view, 'author'));
     const isName = named !== '' && named.length <= memory.WHO_CHARS_MAX;
-    const speaker = isName ? reading.speaker(item.log.name.author, named) : null;
+    const speaker = isName ? rules.speaker(item.log.name.author, named) : null;
     const author = speaker ?? `key/${hex(item.log.name.author.subarray(0, 8))}`;
-    const object = same('object') ?? shown(view, 'object');
+    const object = writtenWith('object') ?? fieldValue(view, 'object');
     answers.set(dot, {
       dot,
       key: item.log.name.author,
       author,
-      text: texted(same('text') ?? shown(view, 'text')),
-      object: object === null ? null : texted(object),
+      text: asText(writtenWith('text') ?? fieldValue(view, 'text')),
+      object: object === null ? null : asText(object),
       // Confidence is capped by the authority inherited from the sources, and by the author's ceiling.
-      confidence: Math.min(number('confidence'), number('authority'), reading.ceiling(author)),
+      confidence: Math.min(number('confidence'), number('authority'), rules.ceiling(author)),
       at: item.log.stamp(item.sequence).ms,
     });
   }
-  const distinct: Answered[] = [];
+  const distinct: LiveAnswer[] = [];
   for (const each of answers.values()) {
     if (!distinct.some(({ text, object }) => text === each.text && object === each.object)) distinct.push(each);
   }
   return distinct;
 }
 
-export interface Derived {
+export interface DerivedEntry {
   readonly view: RecordView;
   /** Newest first. */
-  readonly answers: readonly Answered[];
+  readonly answers: readonly LiveAnswer[];
   /** The entry that readers see. */
   readonly engram: memory.EngramRecord;
 }
 
-type Choices = (type: memory.MemoryType, fact: boolean) => Choice;
+type Choices = (type: memory.MemoryType, fact: boolean) => ConflictChoice;
 
 /** Selects the value to show, and returns it with the alternatives. Returns null if the record is deleted or unreadable. */
-function answered(scope: Scope, view: RecordView | null, choice: Choices, reading: Reading) {
+function selectAnswer(scope: Scope, view: RecordView | null, choice: Choices, rules: DerivationRules) {
   if (view === null) return null;
-  const type = memoryType(shown(view, 'type'));
-  const answers = answersOf(scope, view, reading);
+  const type = memoryType(fieldValue(view, 'type'));
+  const answers = liveAnswers(scope, view, rules);
   if (answers.length === 0) return null; // erased, or not a memory
-  const subject = orNull(shown(view, 'subject'));
-  const relation = orNull(shown(view, 'relation'));
+  const subject = stringOrNull(fieldValue(view, 'subject'));
+  const relation = stringOrNull(fieldValue(view, 'relation'));
   const chosen = choice(type, subject !== null && relation !== null);
   const best =
     chosen === 'highest-confidence' ? answers.toSorted((a, b) => b.confidence - a.confidence || b.at - a.at)[0]! : answers[0]!;
-  const authority = Math.min(whole(shown(view, 'authority'), 1000), reading.ceiling(best.author));
+  const authority = Math.min(clampInteger(fieldValue(view, 'authority'), 1000), rules.ceiling(best.author));
   return { view, type, answers, subject, relation, chosen, best, authority };
 }
 
 /** The mask of the fields needed to determine a memory's author, authority and sources. */
-const STANDING =
-  maskOf('type', 'author', 'text', 'subject', 'relation', 'object', 'confidence', 'authority', 'sources') | (1 << FIELD_DELETED);
+const PROVENANCE_FIELDS =
+  fieldMask('type', 'author', 'text', 'subject', 'relation', 'object', 'confidence', 'authority', 'sources') | (1 << FIELD_DELETED);
 
-/** Returns a memory's author, own authority and sources, or null if it is unreadable. Much cheaper than `deriveEngram`. */
-export function standingOf(
+/** Returns a memory's author, own authority and sources, or null if it is unreadable. Much cheaper than `deriveEntry`. */
+export function readProvenance(
   scope: Scope,
   record: LocalDot,
   choice: Choices,
-  reading: Reading,
+  rules: DerivationRules,
 ): { readonly author: string; readonly authority: number; readonly sources: readonly string[] } | null {
-  const said = answered(scope, scope.read(record, STANDING), choice, reading);
-  if (said === null) return null;
-  const { view: read, best, authority } = said;
-  return { author: best.author, authority, sources: elements(read, 'sources').map(texted) };
+  const selection = selectAnswer(scope, scope.read(record, PROVENANCE_FIELDS), choice, rules);
+  if (selection === null) return null;
+  const { view: read, best, authority } = selection;
+  return { author: best.author, authority, sources: fieldElements(read, 'sources').map(asText) };
 }
 
 /** Derives a record's entry. Returns null if the record is deleted or unreadable. */
-export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, reading: Reading): Derived | null {
-  const said = answered(scope, scope.read(record), choice, reading);
-  if (said === null) return null;
-  const { view, type, answers, subject, relation, chosen, best, authority } = said;
+export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rules: DerivationRules): DerivedEntry | null {
+  const selection = selectAnswer(scope, scope.read(record), choice, rules);
+  if (selection === null) return null;
+  const { view, type, answers, subject, relation, chosen, best, authority } = selection;
   const others = answers.filter((each) => each !== best);
   const combined = others.length === 0 ? best.text : combinedText(chosen, answers, best);
   const text = combined ?? best.text;
@@ -256,63 +256,63 @@ export function deriveEngram(scope: Scope, record: LocalDot, choice: Choices, re
       newest = Math.max(newest, ms);
     }
   }
-  const document = documentOf(view);
-  const imported = importOf(view);
-  const engram: memory.EngramRecord = {
-    id: idOf(scope, record),
+  const document = readDocument(view);
+  const imported = readImportInfo(view);
+  const entry: memory.EngramRecord = {
+    id: formatEntryId(scope, record),
     scope: scope.terms.name,
     type,
     text,
     subject,
     relation,
     object: best.object,
-    tags: elements(view, 'tags').map(texted),
+    tags: fieldElements(view, 'tags').map(asText),
     author: best.author,
-    status: statusOf(view, { text, subject, relation, object: best.object }),
+    status: readStatus(view, { text, subject, relation, object: best.object }),
     confidence: best.confidence,
     authority,
     at: Math.min(imported?.at ?? Infinity, createdAt(scope, record) ?? oldest),
     changed: newest,
-    validFrom: timeOrNull(shown(view, 'validFrom')),
-    validTo: timeOrNull(shown(view, 'validTo')),
-    links: elements(view, 'links').flatMap((each) =>
-      Array.isArray(each) ? [{ kind: texted(each[0] ?? ''), to: texted(each[1] ?? '') }] : [],
+    validFrom: timeOrNull(fieldValue(view, 'validFrom')),
+    validTo: timeOrNull(fieldValue(view, 'validTo')),
+    links: fieldElements(view, 'links').flatMap((each) =>
+      Array.isArray(each) ? [{ kind: asText(each[0] ?? ''), to: asText(each[1] ?? '') }] : [],
     ),
-    sources: elements(view, 'sources').map(texted),
+    sources: fieldElements(view, 'sources').map(asText),
     contested: combined === null,
-    values: others.length === 0 ? [] : [best, ...others].map((each) => saying(each)),
+    values: others.length === 0 ? [] : [best, ...others].map((each) => formatAnswer(each)),
     archived: view.archived,
     proposed:
       scope.terms.name === 'universal' &&
-      !isGoverned(scope, reading) &&
-      !reading.certified(scope, statementOf(scope, record, best), elements(view, 'votes')),
-    origin: orNull(shown(view, 'origin')),
-    events: latest(eventsOf(view), document === null ? EVENTS_CHARS_MAX : EVENTS_BESIDE_DOCUMENT_CHARS_MAX),
-    succeeded: whole(shown(view, 'succeeded'), Number.MAX_SAFE_INTEGER),
-    failed: whole(shown(view, 'failed'), Number.MAX_SAFE_INTEGER),
-    expires: timeOrNull(shown(view, 'expires')),
+      !isGoverned(scope, rules) &&
+      !rules.certified(scope, voteStatement(scope, record, best), fieldElements(view, 'votes')),
+    origin: stringOrNull(fieldValue(view, 'origin')),
+    events: latestEvents(readEvents(view), document === null ? EVENTS_CHARS_MAX : EVENTS_BESIDE_DOCUMENT_CHARS_MAX),
+    succeeded: clampInteger(fieldValue(view, 'succeeded'), Number.MAX_SAFE_INTEGER),
+    failed: clampInteger(fieldValue(view, 'failed'), Number.MAX_SAFE_INTEGER),
+    expires: timeOrNull(fieldValue(view, 'expires')),
     document,
     ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
   };
-  if (!isGoverned(scope, reading)) return { view, answers, engram };
-  const proposed = !reading.certified(scope, reading.groupStatement!(engram), elements(view, 'votes'));
-  return { view, answers, engram: { ...engram, proposed } };
+  if (!isGoverned(scope, rules)) return { view, answers, engram: entry };
+  const proposed = !rules.certified(scope, rules.groupStatement!(entry), fieldElements(view, 'votes'));
+  return { view, answers, engram: { ...entry, proposed } };
 }
 
 /** Whether a consensus group decides which memories of this scope are agreed. */
-export function isGoverned(scope: Scope, { groupStatement }: Reading): boolean {
-  return groupStatement !== undefined && wholeOf(scope.terms.name) === 'universal';
+export function isGoverned(scope: Scope, { groupStatement }: DerivationRules): boolean {
+  return groupStatement !== undefined && baseScopeName(scope.terms.name) === 'universal';
 }
 
 /** Applies a conflict rule to several values and returns the text to show, or null if the conflict stays open. */
-function combinedText(chosen: Choice, answers: readonly Answered[], best: Answered): string | null {
+function combinedText(chosen: ConflictChoice, answers: readonly LiveAnswer[], best: LiveAnswer): string | null {
   if (typeof chosen === 'object') return customText(chosen, answers);
   if (chosen === 'fork') return null;
-  return chosen === 'merge' ? merged(answers) : best.text;
+  return chosen === 'merge' ? concatenateAnswers(answers) : best.text;
 }
 
 /** Runs a custom rule. Returns null if it throws or does not return valid memory text. */
-export function customText({ custom }: Extract<Choice, object>, answers: readonly Answered[]): string | null {
+export function customText({ custom }: Extract<ConflictChoice, object>, answers: readonly LiveAnswer[]): string | null {
   try {
     const text: unknown = custom(answers.map((each) => ({ ...each, key: Uint8Array.from(each.key) })));
     return typeof text === 'string' && text.trim() !== '' && text.length <= memory.TEXT_CHARS_MAX ? text : null;
@@ -321,81 +321,81 @@ export function customText({ custom }: Extract<Choice, object>, answers: readonl
   }
 }
 
-function importOf(view: RecordView): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
-  const [key, at = null, author = null] = elements(view, 'imported');
-  return typeof key === 'string' ? { key, at: timeOrNull(at), author: orNull(author) } : null;
+function readImportInfo(view: RecordView): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
+  const [key, at = null, author = null] = fieldElements(view, 'imported');
+  return typeof key === 'string' ? { key, at: timeOrNull(at), author: stringOrNull(author) } : null;
 }
 
 /**
  * Shrinks an entry to fit in a stored record, giving up other fields before its text. This is needed only after many concurrent
  * writes, or when a peer ignores the contract's limits.
  */
-export function fitting(engram: memory.EngramRecord): memory.EngramRecord {
-  if (fits(engram)) return engram;
-  const values = engram.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
-  const less = { ...engram, values };
-  const { scope, author, text } = less;
-  return fits(less) ? less : { ...shortened(less, 64), scope, author, text, events: [], document: null };
+export function fitToRecord(entry: memory.EngramRecord): memory.EngramRecord {
+  if (fits(entry)) return entry;
+  const values = entry.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
+  const reduced = { ...entry, values };
+  const { scope, author, text } = reduced;
+  return fits(reduced) ? reduced : { ...truncateDeep(reduced, 64), scope, author, text, events: [], document: null };
 }
 
-function fits(engram: memory.EngramRecord): boolean {
+function fits(entry: memory.EngramRecord): boolean {
   // JSON escaping turns one character into at most six, so most entries need not be serialized.
-  return charsOf(engram) * 6 <= RECORD_CHARS_MAX || canonicalJson(engram).length <= RECORD_CHARS_MAX;
+  return estimateChars(entry) * 6 <= RECORD_CHARS_MAX || canonicalJson(entry).length <= RECORD_CHARS_MAX;
 }
 
-function charsOf(value: unknown): number {
+function estimateChars(value: unknown): number {
   if (typeof value === 'string') return value.length;
   if (typeof value !== 'object' || value === null) return 4;
-  return Object.values(value).reduce<number>((sum, each) => sum + 4 + charsOf(each), 0);
+  return Object.values(value).reduce<number>((sum, each) => sum + 4 + estimateChars(each), 0);
 }
 
 /** Recursively truncates every string and array to `most` elements. */
-function shortened<T>(value: T, most: number): T {
+function truncateDeep<T>(value: T, most: number): T {
   if (typeof value === 'string') return value.slice(0, most) as T;
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return value.slice(0, most).map((each) => shortened(each as unknown, most)) as T;
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, shortened(each as unknown, most)])) as T;
+  if (Array.isArray(value)) return value.slice(0, most).map((each) => truncateDeep(each as unknown, most)) as T;
+  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, truncateDeep(each as unknown, most)])) as T;
 }
 
 /** Returns the hash that voters sign for a universal memory. It covers the memory's id, and the id and content of one write. */
-export function statementOf(scope: Scope, record: LocalDot, { dot, text, object }: Answered): Uint8Array {
-  const said = canonicalJson(['skein memory universal 1', idOf(scope, record), dot, text, object]);
-  return scope.options.crypto.hash(utf8(said));
+export function voteStatement(scope: Scope, record: LocalDot, { dot, text, object }: LiveAnswer): Uint8Array {
+  const json = canonicalJson(['skein memory universal 1', formatEntryId(scope, record), dot, text, object]);
+  return scope.options.crypto.hash(utf8(json));
 }
 
-export function saying({ text, object }: Pick<Answered, 'text' | 'object'>): string {
+export function formatAnswer({ text, object }: Pick<LiveAnswer, 'text' | 'object'>): string {
   return object === null ? text : `${object}: ${text}`;
 }
 
-export function refines(view: RecordView): { readonly improved: string; readonly first: string } | null {
-  const [improved, first] = elements(view, 'refines');
+export function readRefinement(view: RecordView): { readonly improved: string; readonly first: string } | null {
+  const [improved, first] = fieldElements(view, 'refines');
   return typeof improved === 'string' && typeof first === 'string' ? { improved, first } : null;
 }
 
-export function shown(view: RecordView, field: string): Value {
+export function fieldValue(view: RecordView, field: string): Value {
   return view.fields.get(field)?.value ?? null;
 }
 
-export function elements(view: RecordView, field: string): readonly Value[] {
-  const value = shown(view, field);
+export function fieldElements(view: RecordView, field: string): readonly Value[] {
+  const value = fieldValue(view, field);
   return Array.isArray(value) ? (value as readonly Value[]) : [];
 }
 
 /** Returns an episode's events in order of their reported times. Different authors' accounts of the same event are all kept. */
-function eventsOf(view: RecordView): readonly memory.EpisodeEvent[] {
-  return elements(view, 'events')
+function readEvents(view: RecordView): readonly memory.EpisodeEvent[] {
+  return fieldElements(view, 'events')
     .flatMap((each) => (Array.isArray(each) ? [each as readonly Value[]] : []))
     .map(([id, at, text, author]) => ({
-      id: texted(id ?? ''),
-      at: whole(at ?? 0, Number.MAX_SAFE_INTEGER),
-      text: texted(text ?? ''),
-      author: texted(author ?? ''),
+      id: asText(id ?? ''),
+      at: clampInteger(at ?? 0, Number.MAX_SAFE_INTEGER),
+      text: asText(text ?? ''),
+      author: asText(author ?? ''),
     }))
     .toSorted((a, b) => a.at - b.at || (a.id < b.id ? -1 : a.id > b.id ? 1 : a.author < b.author ? -1 : 1));
 }
 
 /** Returns as many of the latest events as fit. The log keeps all of them. */
-function latest(events: readonly memory.EpisodeEvent[], charsMax: number): readonly memory.EpisodeEvent[] {
+function latestEvents(events: readonly memory.EpisodeEvent[], charsMax: number): readonly memory.EpisodeEvent[] {
   let [from, left] = [events.length, charsMax];
   while (from > 0 && (left -= canonicalJson({ ...events[from - 1]! }).length + 1) >= 0) from -= 1;
   return events.slice(from);
@@ -405,13 +405,13 @@ function latest(events: readonly memory.EpisodeEvent[], charsMax: number): reado
  * Returns the document in base64, or null if there is none, it is too large for a record, or this host cannot merge concurrent
  * edits.
  */
-function documentOf(view: RecordView): string | null {
-  const bytes = shown(view, 'document');
+function readDocument(view: RecordView): string | null {
+  const bytes = fieldValue(view, 'document');
   const text = bytes instanceof Uint8Array && view.fields.get('document')?.contested !== true ? base64(bytes) : null;
   return text === null || text.length > DOCUMENT_CHARS_MAX ? null : text;
 }
 
-function merged(answers: readonly Answered[]): string {
+function concatenateAnswers(answers: readonly LiveAnswer[]): string {
   return answers
     .toReversed()
     .map(({ text }) => text)
@@ -420,7 +420,7 @@ function merged(answers: readonly Answered[]): string {
 }
 
 /** Returns the value that an item's operation wrote to another field. */
-function of(field: FieldView | undefined, { log, sequence }: LiveItem): Value | undefined {
+function siblingValue(field: FieldView | undefined, { log, sequence }: LiveItem): Value | undefined {
   return field?.items.find((each) => each.log === log && each.sequence === sequence)?.value;
 }
 
@@ -429,8 +429,8 @@ function dotText({ log, sequence }: LiveItem): string {
 }
 
 export function createdAt(scope: Scope, record: LocalDot): number | null {
-  const log = scope.logs[Math.floor(record / DOT_LOG)]!;
-  const sequence = record % DOT_LOG;
+  const log = scope.logs[Math.floor(record / DOTS_PER_LOG)]!;
+  const sequence = record % DOTS_PER_LOG;
   return sequence < log.length ? log.stamp(sequence).ms : null;
 }
 
@@ -446,43 +446,43 @@ function memoryType(value: Value): memory.MemoryType {
  * Returns the epistemic status. A stored `[status, hash]` pair is a verification result, and applies only while the content still
  * has that hash. A plain `verified` without a hash is ignored.
  */
-function statusOf(view: RecordView, said: Said): memory.EpistemicStatus {
-  const value = shown(view, 'status');
-  const [found, words] = Array.isArray(value) ? (value as readonly Value[]) : [value, null];
+function readStatus(view: RecordView, content: EntryContent): memory.EpistemicStatus {
+  const value = fieldValue(view, 'status');
+  const [found, checkedHash] = Array.isArray(value) ? (value as readonly Value[]) : [value, null];
   if (!STATUSES.has(found!)) return 'assumed';
-  if (words === null ? found !== 'verified' : words === wordsOf(said)) return found as memory.EpistemicStatus;
-  return elements(view, 'sources').length > 0 ? 'inferred' : 'observed';
+  if (checkedHash === null ? found !== 'verified' : checkedHash === contentHash(content)) return found as memory.EpistemicStatus;
+  return fieldElements(view, 'sources').length > 0 ? 'inferred' : 'observed';
 }
 
-type Said = Pick<memory.EngramRecord, 'text' | 'subject' | 'relation' | 'object'>;
+type EntryContent = Pick<memory.EngramRecord, 'text' | 'subject' | 'relation' | 'object'>;
 
 /** Returns a key that is equal for memories with the same content and validity period, ignoring the text's case and spacing. */
-export function gistOf({ text, subject, relation, object, validFrom, validTo }: memory.EngramRecord): string {
-  const words = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
-  return JSON.stringify([words, subject, relation, object, validFrom, validTo]);
+export function contentKey({ text, subject, relation, object, validFrom, validTo }: memory.EngramRecord): string {
+  const normalized = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
+  return JSON.stringify([normalized, subject, relation, object, validFrom, validTo]);
 }
 
 /** Returns a key that is equal for memories with the same tags. */
-export function tagsOf({ tags }: Pick<memory.EngramRecord, 'tags'>): string {
+export function tagsKey({ tags }: Pick<memory.EngramRecord, 'tags'>): string {
   return JSON.stringify(tags.toSorted());
 }
 
 /** Hashes the content that a verification applies to. */
-export function wordsOf({ text, subject, relation, object }: Said): string {
+export function contentHash({ text, subject, relation, object }: EntryContent): string {
   return sha256Hex(canonicalJson([text, subject, relation, object]));
 }
 
-function texted(value: Value): string {
+function asText(value: Value): string {
   const text = typeof value === 'string' ? value : value === null ? '' : JSON.stringify(value);
   return text.slice(0, memory.TEXT_CHARS_MAX);
 }
 
-function orNull(value: Value): string | null {
+function stringOrNull(value: Value): string | null {
   return typeof value === 'string' && value !== '' ? value : null;
 }
 
 /** Clamps a value to an integer from 0 to `most`. Anything but a number becomes 0. */
-function whole(value: Value, most: number): number {
+function clampInteger(value: Value, most: number): number {
   return typeof value === 'number' ? Math.min(most, Math.max(0, Math.trunc(value))) : 0;
 }
 

@@ -9,57 +9,57 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
-import { authorityOf } from '../trust/index.ts';
-import { isLocal, isUserScope, mayRead, mayWrite, owns, type Speaker, wholeName, wholeOf } from './access.ts';
+import { cappedAuthority } from '../trust/index.ts';
+import { isInstanceScope, isUserScope, mayRead, mayWrite, mayDelete, type Requester, resolveScopeName, baseScopeName } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';
-import { type EngramDraft, wordsOf, YJS } from './engram.ts';
-import type { EngramScope, Refreshed } from './engram-scope.ts';
-import { tombstoneOf } from './erased-records.ts';
+import { type EntryDraft, contentHash, YJS } from './engram.ts';
+import type { EntryScope, EntryChanges } from './engram-scope.ts';
+import { tombstoneKind } from './erased-records.ts';
 import { Erasures } from './erasures.ts';
-import { type Data, type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
-import { partOf } from './placement.ts';
+import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import { choosePartition } from './placement.ts';
 import { redact, sharedForm } from './redact.ts';
-import type { Rights } from './rights.ts';
-import type { Scopes } from './scopes.ts';
-import type { Written } from './writer.ts';
+import type { PolicyCheck } from './rights.ts';
+import type { ScopeRegistry } from './scopes.ts';
+import type { WriteResult } from './writer.ts';
 
 /** The default lifetime of an instant memory. */
-const KEEP: Millis = 600_000;
+const INSTANT_TTL_MS: Millis = 600_000;
 const INSTANT_MAX = 64; // instant memories per agent instance; the oldest expires when there are more
 
 /** Changing one of these fields would invalidate the signatures of a consensus group. */
 const AGREED_FIELDS = ['text', 'subject', 'relation', 'object', 'validFrom', 'validTo', 'events', 'document'] as const;
 
 /** The content of a write request. Its `instance` has already been used to identify the sender, and `document` is in base64. */
-type Said = Omit<EngramDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
+type EntryInput = Omit<EntryDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
 
-export class Engrams implements Part {
+export class EntryRequests implements MemoryPart {
   readonly name = 'engram';
-  readonly rights: Rights;
+  readonly rights: PolicyCheck;
   readonly erasures: Erasures;
   /** Whether the consensus group has replaced a memory. The actor sets this if there is a group. */
   isReplaced: (id: string) => boolean = () => false;
-  readonly #scopes: Scopes;
+  readonly #scopes: ScopeRegistry;
   readonly #config: MemoryConfig;
   readonly #host: string;
-  readonly #writerOf: (scope: string, now: Millis) => string | null;
+  readonly #primaryHost: (scope: string, now: Millis) => string | null;
   /** By instance scope, the ids of its instant memories, oldest first. */
   readonly #instants: Map<string, string[]> = new Map();
 
   constructor(
-    scopes: Scopes,
+    scopes: ScopeRegistry,
     config: MemoryConfig,
     host: string,
-    rights: Rights,
-    writerOf: (scope: string, now: Millis) => string | null,
+    rights: PolicyCheck,
+    primaryHost: (scope: string, now: Millis) => string | null,
   ) {
     this.rights = rights;
     this.erasures = new Erasures(scopes, rights, host);
     this.#scopes = scopes;
     this.#config = config;
     this.#host = host;
-    this.#writerOf = writerOf;
+    this.#primaryHost = primaryHost;
   }
 
   /** Whether erasure tasks are pending. */
@@ -67,37 +67,37 @@ export class Engrams implements Part {
     return this.erasures.busy;
   }
 
-  get handles(): readonly Handling[] {
+  get handles(): readonly MessageHandler[] {
     return [
-      on(memory.LearnIntent, ({ type = 'semantic', scope, ...said }, heard) =>
-        this.learn(heard, scope ?? this.#config.defaultScopes[type], { ...said, type }),
+      on(memory.LearnIntent, ({ type = 'semantic', scope, ...input }, incoming) =>
+        this.learn(incoming, scope ?? this.#config.defaultScopes[type], { ...input, type }),
       ),
-      on(memory.ExperienceIntent, (data, heard) => this.#experience(data, heard)),
-      on(memory.AttendIntent, ({ text, keep = KEEP, links }, heard) => this.attend(heard, text, heard.now + keep, links)),
-      on(memory.ReviseIntent, ({ id, ...said }, heard) =>
-        this.#change(id, heard, (scope, draft) => scope.update(id, draft, heard.now), said),
+      on(memory.ExperienceIntent, (data, incoming) => this.#experience(data, incoming)),
+      on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) => this.attend(incoming, text, incoming.now + keep, links)),
+      on(memory.ReviseIntent, ({ id, ...input }, incoming) =>
+        this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input),
       ),
-      on(memory.RetractIntent, ({ id }, heard) => this.#own(id, heard, (scope) => scope.retract(id, heard.now))),
-      on(memory.EraseIntent, (data, heard) => this.#erase(data, heard)),
-      on(memory.ArchiveIntent, ({ id, archived = true }, heard) =>
-        !archived && this.isReadable(id, heard.speaker) && this.isReplaced(id)
-          ? no(
+      on(memory.RetractIntent, ({ id }, incoming) => this.#changeAsOwner(id, incoming, (scope) => scope.retract(id, incoming.now))),
+      on(memory.EraseIntent, (data, incoming) => this.#erase(data, incoming)),
+      on(memory.ArchiveIntent, ({ id, archived = true }, incoming) =>
+        !archived && this.isReadable(id, incoming.speaker) && this.isReplaced(id)
+          ? errorAnswer(
               'denied',
               `the consensus group has replaced ${id}: to restore it, propose it as the replacement of the current fact`,
             )
-          : this.#change(id, heard, (scope) => scope.archive(id, archived, heard.now), {}),
+          : this.#change(id, incoming, (scope) => scope.archive(id, archived, incoming.now), {}),
       ),
-      on(memory.PromoteIntent, (data, heard) => this.#promote(data, heard)),
-      on(memory.RefineIntent, (data, heard) => this.#refine(data, heard)),
-      on(memory.TriedIntent, ({ skill, succeeded }, heard) =>
+      on(memory.PromoteIntent, (data, incoming) => this.#promote(data, incoming)),
+      on(memory.RefineIntent, (data, incoming) => this.#refine(data, incoming)),
+      on(memory.TriedIntent, ({ skill, succeeded }, incoming) =>
         this.#change(
           skill,
-          heard,
-          (scope) => scope.change(skill, [{ field: succeeded ? 'succeeded' : 'failed', count: 1 }], heard.now),
+          incoming,
+          (scope) => scope.change(skill, [{ field: succeeded ? 'succeeded' : 'failed', count: 1 }], incoming.now),
           {},
         ),
       ),
-      on(memory.VerifyIntent, (data, heard) => this.#verify(data, heard)),
+      on(memory.VerifyIntent, (data, incoming) => this.#verify(data, incoming)),
     ];
   }
 
@@ -106,10 +106,10 @@ export class Engrams implements Part {
     this.erasures.load(record, now, out);
     if (table !== memory.ENGRAM_TABLE) return;
     const { id, scope, expires } = value as unknown as memory.EngramRecord;
-    if (expires !== null) this.#expect(id, scope, Math.max(now, expires), out);
+    if (expires !== null) this.#scheduleExpiry(id, scope, Math.max(now, expires), out);
   }
 
-  changed(refreshed: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void {
+  changed(refreshed: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
     this.erasures.changed(refreshed, turn);
   }
 
@@ -117,9 +117,9 @@ export class Engrams implements Part {
     if (this.erasures.timer(key, turn)) return;
     const { now, out } = turn;
     const id = key.slice(this.name.length + 1);
-    const scope = this.#scopes.of(id);
+    const scope = this.#scopes.findByEntryId(id);
     if (scope === null) return;
-    if (tombstoneOf(scope, id) === null) this.#scopes.use(scope.name, out).retract(id, now);
+    if (tombstoneKind(scope, id) === null) this.#scopes.getForWrite(scope.name, out).retract(id, now);
     const left = (this.#instants.get(scope.name) ?? []).filter((each) => each !== id);
     if (left.length === 0) this.#instants.delete(scope.name);
     else this.#instants.set(scope.name, left);
@@ -132,37 +132,37 @@ export class Engrams implements Part {
   }
 
   /** Creates a memory in the scope `named`, with the sender as its author, if the sender may write there. */
-  learn(heard: Heard, named: string, said: Said): memory.MemoryAnswer {
-    return isVerdict(said.relation) ? no('invalid', VERDICTS) : this.#learn(heard, named, said);
+  learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
+    return isVerdict(input.relation) ? errorAnswer('invalid', DIRECT_VERDICT_MESSAGE) : this.#learn(incoming, named, input);
   }
 
-  #learn(heard: Heard, named: string, said: Said): memory.MemoryAnswer {
-    const { speaker, now, out } = heard;
-    const name = wholeName(named, speaker);
-    const refused = this.#refuse(speaker, name, heard);
+  #learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
+    const { speaker: requester, now, out } = incoming;
+    const name = resolveScopeName(named, requester);
+    const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
-    const draft = this.#draft(said, speaker);
+    const draft = this.#draft(input, requester);
     if ('ok' in draft) return draft;
-    const status = said.status ?? ((said.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
-    const { type = 'semantic', text = '', subject = null, tags = [] } = said;
-    const part = partOf(wholeOf(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
-    const scope = this.#scopes.toCreate(part, draft, out);
-    return answerOf(scope, scope.create({ confidence: 1000, status, ...draft }, now));
+    const status = input.status ?? ((input.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
+    const { type = 'semantic', text = '', subject = null, tags = [] } = input;
+    const part = choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
+    const scope = this.#scopes.getForCreate(part, draft, out);
+    return toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft }, now));
   }
 
   /** Checks access, policy, the primary and the region. Returns the error, or null if the write is allowed. */
-  #refuse(speaker: Speaker, name: string, heard: Heard): memory.MemoryAnswer | null {
-    const { out, now } = heard;
+  #checkWrite(requester: Requester, name: string, incoming: MessageTurn): memory.MemoryAnswer | null {
+    const { out, now } = incoming;
     const settings = this.#scopes.settings(name);
-    if (!mayWrite(speaker, name, settings)) return no('denied', `${speaker.name} may not write to ${name}`);
-    const denied = this.rights.refusal(heard, name);
+    if (!mayWrite(requester, name, settings)) return errorAnswer('denied', `${requester.name} may not write to ${name}`);
+    const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
-    const writer = settings.primary ? this.#writerOf(name, now) : this.#host;
-    if (writer === null) return no('unavailable', `no primary has been chosen for ${name} yet: retry shortly`);
-    if (writer !== this.#host) return no('unavailable', `the primary of ${name} is ${writer}: send writes to that host`);
+    const writer = settings.primary ? this.#primaryHost(name, now) : this.#host;
+    if (writer === null) return errorAnswer('unavailable', `no primary has been chosen for ${name} yet: retry shortly`);
+    if (writer !== this.#host) return errorAnswer('unavailable', `the primary of ${name} is ${writer}: send writes to that host`);
     if (settings.region === null || settings.region === this.#config.region) return null;
-    out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region: settings.region, by: speaker.name } });
-    return no(
+    out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region: settings.region, by: requester.name } });
+    return errorAnswer(
       'region',
       `${name} is restricted to region ${settings.region}, but this host is in ${this.#config.region ?? 'no region'}`,
     );
@@ -172,24 +172,24 @@ export class Engrams implements Part {
    * Validates the content, and adds the author and the authority that the sources allow. Returns an error answer if it is
    * invalid.
    */
-  #draft(said: Said, speaker: Speaker): EngramDraft | (memory.MemoryAnswer & { readonly ok: false }) {
-    if (said.status === 'verified') {
-      return no('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
+  #draft(input: EntryInput, requester: Requester): EntryDraft | (memory.MemoryAnswer & { readonly ok: false }) {
+    if (input.status === 'verified') {
+      return errorAnswer('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
     }
     const authorities: number[] = [];
-    for (const id of said.sources ?? []) {
-      const authority = this.#open(id, speaker)?.authorityOf(id) ?? null;
-      if (authority === null) return no('not-found', `source ${id} does not exist, or ${speaker.name} may not read it`);
+    for (const id of input.sources ?? []) {
+      const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;
+      if (authority === null) return errorAnswer('not-found', `source ${id} does not exist, or ${requester.name} may not read it`);
       authorities.push(authority);
     }
-    const { document: text, ...plain } = said;
+    const { document: text, ...plain } = input;
     const document = text === undefined ? undefined : fromBase64(text);
-    if (document === null) return no('invalid', 'the document is not valid base64');
+    if (document === null) return errorAnswer('invalid', 'the document is not valid base64');
     return {
       ...plain,
       ...(document === undefined ? {} : { document }),
-      author: speaker.name,
-      authority: authorityOf(Math.min(said.authority ?? 1000, this.#config.ceilings[speaker.name] ?? 1000), authorities),
+      author: requester.name,
+      authority: cappedAuthority(Math.min(input.authority ?? 1000, this.#config.ceilings[requester.name] ?? 1000), authorities),
     };
   }
 
@@ -197,102 +197,102 @@ export class Engrams implements Part {
    * Returns the memory, or null if it is missing or the sender may not read it. The two cases look the same, so that nothing
    * leaks.
    */
-  readable(id: string, speaker: Speaker): memory.EngramRecord | null {
-    return this.#open(id, speaker)?.read(id) ?? null;
+  readIfAllowed(id: string, requester: Requester): memory.EngramRecord | null {
+    return this.#readableScope(id, requester)?.read(id) ?? null;
   }
 
-  isReadable(id: string, speaker: Speaker): boolean {
-    const scope = this.#scopes.holderOf(id);
-    return scope !== null && mayRead(speaker, scope, this.#scopes.settings(scope));
+  isReadable(id: string, requester: Requester): boolean {
+    const scope = this.#scopes.findScopeName(id);
+    return scope !== null && mayRead(requester, scope, this.#scopes.settings(scope));
   }
 
-  #open(id: string, speaker: Speaker): EngramScope | null {
-    const scope = this.#scopes.of(id);
-    return scope !== null && mayRead(speaker, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
+  #readableScope(id: string, requester: Requester): EntryScope | null {
+    const scope = this.#scopes.findByEntryId(id);
+    return scope !== null && mayRead(requester, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
   }
 
-  #change(id: string, heard: Heard, write: (scope: EngramScope, draft: EngramDraft) => Written, said: Said): memory.MemoryAnswer {
-    const { speaker, out } = heard;
-    const known = this.readable(id, speaker);
-    if (known === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
-    if (isVerdict(said.relation) || (isVerdict(known.relation) && Object.keys(said).length > 0)) return no('invalid', VERDICTS);
-    const { name } = this.#scopes.of(id)!;
-    const refused = this.#refuse(speaker, name, heard);
+  #change(id: string, incoming: MessageTurn, write: (scope: EntryScope, draft: EntryDraft) => WriteResult, input: EntryInput): memory.MemoryAnswer {
+    const { speaker: requester, out } = incoming;
+    const known = this.readIfAllowed(id, requester);
+    if (known === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (isVerdict(input.relation) || (isVerdict(known.relation) && Object.keys(input).length > 0)) return errorAnswer('invalid', DIRECT_VERDICT_MESSAGE);
+    const { name } = this.#scopes.findByEntryId(id)!;
+    const refused = this.#checkWrite(requester, name, incoming);
     if (refused !== null) return refused;
-    if (this.#scopes.of(id)!.permissionOf(id) === 'read' && Object.keys(said).length > 0) {
-      return no('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
+    if (this.#scopes.findByEntryId(id)!.readPermission(id) === 'read' && Object.keys(input).length > 0) {
+      return errorAnswer('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
     }
     const isSigned =
-      AGREED_FIELDS.some((field) => said[field] !== undefined) || said.links?.some(({ kind }) => kind === REPLACES);
-    if (isSigned === true && this.#scopes.of(id)!.isGoverned) {
-      return no(
+      AGREED_FIELDS.some((field) => input[field] !== undefined) || input.links?.some(({ kind }) => kind === REPLACES);
+    if (isSigned === true && this.#scopes.findByEntryId(id)!.isGoverned) {
+      return errorAnswer(
         'denied',
         `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
       );
     }
     // Without the merge function, this write would replace all concurrent edits of the document.
-    if (said.document !== undefined && !this.#scopes.folds(YJS)) {
-      return no('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
+    if (input.document !== undefined && !this.#scopes.hasFold(YJS)) {
+      return errorAnswer('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
     }
-    const draft = this.#draft(said, speaker);
+    const draft = this.#draft(input, requester);
     if ('ok' in draft) return draft;
-    const scope = this.#scopes.use(name, out);
-    return answerOf(scope, write(scope, draft));
+    const scope = this.#scopes.getForWrite(name, out);
+    return toWriteAnswer(scope, write(scope, draft));
   }
 
   /** Applies a write that only the memory's author, a federation leader or an operator of this host may make. */
-  #own(id: string, heard: Heard, write: (scope: EngramScope) => Written): memory.MemoryAnswer {
-    const { speaker } = heard;
-    const engram = this.readable(id, speaker);
-    if (engram === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
-    if (!owns(speaker, engram.author, this.#scopes.settings(engram.scope))) {
-      return no('denied', `${id} belongs to ${engram.author}: learn your own version, or ask a federation leader`);
+  #changeAsOwner(id: string, incoming: MessageTurn, write: (scope: EntryScope) => WriteResult): memory.MemoryAnswer {
+    const { speaker: requester } = incoming;
+    const entry = this.readIfAllowed(id, requester);
+    if (entry === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (!mayDelete(requester, entry.author, this.#scopes.settings(entry.scope))) {
+      return errorAnswer('denied', `${id} belongs to ${entry.author}: learn your own version, or ask a federation leader`);
     }
-    return this.#change(id, heard, write, {});
+    return this.#change(id, incoming, write, {});
   }
 
   /** Erases a memory. This also works on a withdrawn one, whose text is still in the log. */
-  #erase({ id, reason = '', copies = true }: Data<typeof memory.EraseIntent>, heard: Heard): memory.MemoryAnswer {
-    const { speaker, out } = heard;
-    const scope = this.#open(id, speaker);
-    const engram = scope?.read(id) ?? null;
-    if (scope === null || (engram === null && !(copies && this.erasures.hasRemains(scope, id)))) {
-      return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
+  #erase({ id, reason = '', copies = true }: Data<typeof memory.EraseIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, out } = incoming;
+    const scope = this.#readableScope(id, requester);
+    const entry = scope?.read(id) ?? null;
+    if (scope === null || (entry === null && !(copies && this.erasures.hasRemains(scope, id)))) {
+      return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
     }
-    const author = engram?.author ?? (scope.wasSaidBy(id, speaker.name) ? speaker.name : 'another agent');
+    const author = entry?.author ?? (scope.wasCreatedBy(id, requester.name) ? requester.name : 'another agent');
     // An end user's memories belong to all agents that act for them.
-    if (!isUserScope(scope.name) && !owns(speaker, author, this.#scopes.settings(scope.name))) {
-      return no('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
+    if (!isUserScope(scope.name) && !mayDelete(requester, author, this.#scopes.settings(scope.name))) {
+      return errorAnswer('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
     }
-    const refused = this.#refuse(speaker, scope.name, heard);
+    const refused = this.#checkWrite(requester, scope.name, incoming);
     if (refused !== null) return refused;
-    const { written, kept } = this.erasures.begin(scope.name, id, copies, speaker, heard);
-    const answer = answerOf(scope, written);
+    const { written, kept } = this.erasures.begin(scope.name, id, copies, requester, incoming);
+    const answer = toWriteAnswer(scope, written);
     if (!answer.ok) return answer;
-    out.audit({ kind: 'decision', body: { memory: 'erased', id, by: speaker.name, reason } });
+    out.audit({ kind: 'decision', body: { memory: 'erased', id, by: requester.name, reason } });
     return kept.length === 0 ? answer : { ...answer, kept };
   }
 
   #experience(
-    { scope, episode, events, text, ...said }: Data<typeof memory.ExperienceIntent>,
-    heard: Heard,
+    { scope, episode, events, text, ...input }: Data<typeof memory.ExperienceIntent>,
+    incoming: MessageTurn,
   ): memory.MemoryAnswer {
     if (episode !== undefined) {
-      const more = { ...said, events, ...(text === undefined ? {} : { text }) };
-      return this.#change(episode, heard, (into, draft) => into.update(episode, draft, heard.now), more);
+      const more = { ...input, events, ...(text === undefined ? {} : { text }) };
+      return this.#change(episode, incoming, (into, draft) => into.update(episode, draft, incoming.now), more);
     }
-    const what = { ...said, events, type: 'episodic', text: text ?? events[0]!.text } as const;
-    return this.learn(heard, scope ?? this.#config.defaultScopes.episodic, what);
+    const content = { ...input, events, type: 'episodic', text: text ?? events[0]!.text } as const;
+    return this.learn(incoming, scope ?? this.#config.defaultScopes.episodic, content);
   }
 
-  attend(heard: Heard, text: string, expires: Millis, links: readonly memory.Link[] = []): memory.MemoryAnswer {
-    const answer = this.learn(heard, 'instance', { type: 'instant', text, links, expires });
-    if (answer.ok) this.#expect(answer.id!, answer.scope!, expires, heard.out);
+  attend(incoming: MessageTurn, text: string, expires: Millis, links: readonly memory.Link[] = []): memory.MemoryAnswer {
+    const answer = this.learn(incoming, 'instance', { type: 'instant', text, links, expires });
+    if (answer.ok) this.#scheduleExpiry(answer.id!, answer.scope!, expires, incoming.out);
     return answer;
   }
 
   /** Tracks an instant memory and schedules its expiry. */
-  #expect(id: string, scope: string, at: Millis, out: Effects): void {
+  #scheduleExpiry(id: string, scope: string, at: Millis, out: Effects): void {
     const ids = [...(this.#instants.get(scope) ?? []), id];
     this.#instants.set(scope, ids);
     out.timer(`${this.name}/${id}`, at);
@@ -303,44 +303,44 @@ export class Engrams implements Part {
   /**
    * Copies a memory to a wider scope and records its origin. It cannot be moved, because logs and permissions belong to a scope.
    */
-  #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, heard: Heard): memory.MemoryAnswer {
-    const from = this.readable(id, heard.speaker);
-    if (from === null) return no('not-found', `there is no memory ${id} that ${heard.speaker.name} may read`);
-    const denied = this.rights.refusal(heard, from.scope);
+  #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const from = this.readIfAllowed(id, incoming.speaker);
+    if (from === null) return errorAnswer('not-found', `there is no memory ${id} that ${incoming.speaker.name} may read`);
+    const denied = this.rights.refusal(incoming, from.scope);
     if (denied !== null) return denied;
-    const to = wholeName(scope, heard.speaker);
-    if (isLocal(to)) return no('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
+    const to = resolveScopeName(scope, incoming.speaker);
+    if (isInstanceScope(to)) return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
     const region = this.#scopes.settings(from.scope).region;
     if (region !== null && this.#scopes.settings(to).region !== region) {
-      heard.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: heard.speaker.name } });
-      return no('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
+      incoming.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: incoming.speaker.name } });
+      return errorAnswer('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
     }
-    return this.learn(heard, to, copyOf(transform === undefined ? from : redacted(from, transform)));
+    return this.learn(incoming, to, toCopyInput(transform === undefined ? from : redacted(from, transform)));
   }
 
-  #refine({ skill, ...said }: Data<typeof memory.RefineIntent>, heard: Heard): memory.MemoryAnswer {
-    const before = this.readable(skill, heard.speaker);
-    if (before?.type !== 'procedural') return no('not-found', `there is no skill ${skill} that ${heard.speaker.name} may read`);
-    const first = this.#scopes.of(skill)!.firstOf(skill);
+  #refine({ skill, ...input }: Data<typeof memory.RefineIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const before = this.readIfAllowed(skill, incoming.speaker);
+    if (before?.type !== 'procedural') return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
+    const first = this.#scopes.findByEntryId(skill)!.firstVersionId(skill);
     const { subject, relation, object, tags } = before;
-    const what = { subject, relation, object, tags, ...said, type: 'procedural', refines: [skill, first] } as const;
-    return this.learn(heard, before.scope, what);
+    const content = { subject, relation, object, tags, ...input, type: 'procedural', refines: [skill, first] } as const;
+    return this.learn(incoming, before.scope, content);
   }
 
   /** Stores a verification as an ordinary memory and updates the claim's status. An author cannot verify their own claim. */
-  #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, heard: Heard): memory.MemoryAnswer {
-    const { speaker, now, out } = heard;
-    const claim = this.readable(id, speaker);
-    if (claim === null) return no('not-found', `there is no memory ${id} that ${speaker.name} may read`);
-    if (claim.author === speaker.name) return no('denied', `${id} is your own memory: another agent must verify it`);
+  #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, now, out } = incoming;
+    const claim = this.readIfAllowed(id, requester);
+    if (claim === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (claim.author === requester.name) return errorAnswer('denied', `${id} is your own memory: another agent must verify it`);
     const relation = holds ? TRUST_HOLDS : TRUST_FAILS;
     const verdict = { type: 'semantic', text: check, subject: claim.author, relation, object: id } as const;
-    const answer = this.#learn(heard, claim.scope, verdict);
+    const answer = this.#learn(incoming, claim.scope, verdict);
     if (!answer.ok) return answer;
     const status = holds ? 'verified' : 'assumed';
     if (claim.status !== status) {
-      const scope = this.#scopes.use(claim.scope, out);
-      scope.change(id, [{ field: 'status', set: [status, wordsOf(claim)] }], now);
+      const scope = this.#scopes.getForWrite(claim.scope, out);
+      scope.change(id, [{ field: 'status', set: [status, contentHash(claim)] }], now);
     }
     return answer;
   }
@@ -349,7 +349,7 @@ export class Engrams implements Part {
 /** The relations of verifications that confirm and refute a claim. The subject is the claim's author, and the object its id. */
 export const TRUST_HOLDS = 'trust:holds';
 export const TRUST_FAILS = 'trust:fails';
-const VERDICTS = 'a verification cannot be written directly: call verify() on a memory of another agent';
+const DIRECT_VERDICT_MESSAGE = 'a verification cannot be written directly: call verify() on a memory of another agent';
 
 export function isVerdict(relation: string | null | undefined): boolean {
   return relation === TRUST_HOLDS || relation === TRUST_FAILS;
@@ -363,23 +363,23 @@ export const TRUST_VOUCH = 'trust:vouch';
 /**
  * Returns the content for a copy in another scope, with its origin. The name of an instance scope is private, so it is left out.
  */
-export function copyOf(from: memory.EngramRecord): Said {
+export function toCopyInput(from: memory.EngramRecord): EntryInput {
   const { id, scope, type, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events, document } =
     from;
-  const origin = isLocal(scope) ? id : `${scope}#${id}`;
-  const kept = type === 'instant' ? 'semantic' : type;
-  const said = { type: kept, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events };
-  return { ...said, ...(document === null ? {} : { document }), origin, sources: [id] };
+  const origin = isInstanceScope(scope) ? id : `${scope}#${id}`;
+  const copyType = type === 'instant' ? 'semantic' : type;
+  const input = { type: copyType, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events };
+  return { ...input, ...(document === null ? {} : { document }), origin, sources: [id] };
 }
 
 function redacted(from: memory.EngramRecord, transform: memory.Transform): memory.EngramRecord {
   const { document = null, ...rest } = redact(sharedForm(from), transform);
-  return { ...from, ...rest, scope: isLocal(from.scope) ? from.scope : rest.scope, document };
+  return { ...from, ...rest, scope: isInstanceScope(from.scope) ? from.scope : rest.scope, document };
 }
 
-export function answerOf(scope: EngramScope, written: Written): memory.MemoryAnswer {
-  if (written.ok) return { ok: true, id: scope.idOf(written.record), scope: scope.name, token: scope.idOf(written.dot) };
-  return no(REASONS[written.reason] ?? 'invalid', written.message);
+export function toWriteAnswer(scope: EntryScope, written: WriteResult): memory.MemoryAnswer {
+  if (written.ok) return { ok: true, id: scope.entryId(written.record), scope: scope.name, token: scope.entryId(written.dot) };
+  return errorAnswer(REASONS[written.reason] ?? 'invalid', written.message);
 }
 
 const REASONS: Readonly<Partial<Record<string, memory.MemoryRefusal>>> = {

@@ -21,7 +21,7 @@ export type Lineage = {
   readonly sources: readonly string[];
 };
 
-export class Copies {
+export class CopyIndex {
   readonly #lineages: Map<string, Lineage> = new Map();
   /** By the id of an original or source, the ids of its followers. */
   readonly #followers: Map<string, Set<string>> = new Map();
@@ -34,17 +34,17 @@ export class Copies {
   }
 
   /** Indexes a memory. Returns those of its originals that were not known before. */
-  note(engram: memory.EngramRecord): readonly string[] {
-    const { id, origin, sources } = engram;
+  index(entry: memory.EngramRecord): readonly string[] {
+    const { id, origin, sources } = entry;
     if (origin === null && sources.length === 0) return [];
     const known = this.#lineages.get(id)?.originals ?? [];
-    const added = originalsOf(engram).filter((each) => !known.includes(each));
+    const added = originalIds(entry).filter((each) => !known.includes(each));
     this.#add(id, { origin, originals: [...known, ...added], sources });
     return added;
   }
 
   /** Stores the lineage of a copy that was withdrawn, so that a later erasure of its original still reaches it. */
-  withdrawn(id: string, out: Effects): void {
+  markWithdrawn(id: string, out: Effects): void {
     const lineage = this.#lineages.get(id);
     if (lineage === undefined || this.#withdrawn.has(id)) return;
     if (lineage.originals.length === 0) return this.remove(id, out);
@@ -63,7 +63,7 @@ export class Copies {
     if (this.#withdrawn.delete(id)) out.put(COPY_TABLE, id, null);
   }
 
-  followersOf(id: string): readonly (readonly [string, Lineage])[] {
+  findFollowers(id: string): readonly (readonly [string, Lineage])[] {
     return [...(this.#followers.get(id) ?? [])].flatMap((each) => {
       const lineage = this.#lineages.get(each);
       return lineage === undefined ? [] : [[each, lineage] as const];
@@ -83,12 +83,12 @@ export function isConsolidated({ origin }: memory.EngramRecord): boolean {
 }
 
 /** Returns the ids of the conflict sides that were merged into this memory. */
-export function mergedInto({ links, sources }: memory.EngramRecord): readonly string[] {
+export function mergedSideIds({ links, sources }: memory.EngramRecord): readonly string[] {
   return links.flatMap(({ kind, to }) => (kind === MERGED_FROM && sources.includes(to) ? [to] : []));
 }
 
-function originalsOf(engram: memory.EngramRecord): readonly string[] {
-  if (isConsolidated(engram)) return engram.sources;
-  const copied = COPIED.exec(engram.origin ?? '')?.[1];
-  return [...(copied === undefined ? [] : [copied]), ...mergedInto(engram)];
+function originalIds(entry: memory.EngramRecord): readonly string[] {
+  if (isConsolidated(entry)) return entry.sources;
+  const copied = COPIED.exec(entry.origin ?? '')?.[1];
+  return [...(copied === undefined ? [] : [copied]), ...mergedSideIds(entry)];
 }

@@ -4,19 +4,19 @@
  * earlier releases accept it.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { dotOfId } from './engram.ts';
-import type { EngramScope } from './engram-scope.ts';
-import { DOT_LOG, type LocalDot } from './live-record.ts';
+import { parseEntryId } from './engram.ts';
+import type { EntryScope } from './engram-scope.ts';
+import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
 import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';
 import type { Scope } from './scope.ts';
-import type { Written } from './writer.ts';
+import type { WriteResult } from './writer.ts';
 
 const operation = new OperationReader();
 
 /** Returns how a memory was deleted, or null if it is live or unknown. */
-export function tombstoneOf({ scope }: EngramScope, id: string): 'withdrawn' | 'erased' | null {
-  const record = dotOfId(scope, id);
+export function tombstoneKind({ scope }: EntryScope, id: string): 'withdrawn' | 'erased' | null {
+  const record = parseEntryId(scope, id);
   if (record === null || scope.fold.isUnchanged(record)) return null;
   const live = scope.fold.record(record)?.live ?? [];
   let found: 'withdrawn' | null = null;
@@ -30,29 +30,29 @@ export function tombstoneOf({ scope }: EngramScope, id: string): 'withdrawn' | '
 }
 
 /** Returns the ids of the records that are live or only withdrawn. */
-export function unerasedIds(scope: EngramScope): string[] {
-  const ids = Array.from(scope.scope.fold.records(), (record) => scope.idOf(record));
-  return ids.filter((id) => tombstoneOf(scope, id) !== 'erased');
+export function unerasedIds(scope: EntryScope): string[] {
+  const ids = Array.from(scope.scope.fold.records(), (record) => scope.entryId(record));
+  return ids.filter((id) => tombstoneKind(scope, id) !== 'erased');
 }
 
 /** Whether an operation of the record has a payload that no known erasure covers. */
-export function holdsText({ scope }: EngramScope, id: string): boolean {
-  const record = dotOfId(scope, id);
+export function hasUnerasedText({ scope }: EntryScope, id: string): boolean {
+  const record = parseEntryId(scope, id);
   if (record === null) return false;
-  return scope.fold.operationsOf(record).some((dot) => {
+  return scope.fold.recordOperations(record).some((dot) => {
     const log = readHeader(scope, dot);
-    return operation.payloadLength > 0 && !log.stripped.has(dot % DOT_LOG) && !log.erasing.has(dot % DOT_LOG);
+    return operation.payloadLength > 0 && !log.stripped.has(dot % DOTS_PER_LOG) && !log.erasing.has(dot % DOTS_PER_LOG);
   });
 }
 
 /** Erases the memory's text and leaves the two-delete tombstone, which tells every replica to erase its copies too. */
-export function eraseWithCopies(scope: EngramScope, id: string, now: Millis): Written {
-  if (tombstoneOf(scope, id) === null) scope.retract(id, now);
+export function eraseWithCopies(scope: EntryScope, id: string, now: Millis): WriteResult {
+  if (tombstoneKind(scope, id) === null) scope.retract(id, now);
   return scope.erase(id, now);
 }
 
 function readHeader(scope: Scope, dot: LocalDot): Log {
-  const log = scope.logs[Math.floor(dot / DOT_LOG)]!;
-  log.read(dot % DOT_LOG, operation);
+  const log = scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
+  log.read(dot % DOTS_PER_LOG, operation);
   return log;
 }

@@ -7,21 +7,21 @@ import { memory } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
-import { hostMayWrite, mayRead, owns, type Speaker, speakerOf } from './access.ts';
-import { gistOf } from './engram.ts';
-import type { EngramScope, Refreshed } from './engram-scope.ts';
-import { Copies, isConsolidated, mergedInto } from './erased-copies.ts';
-import { eraseWithCopies, holdsText, tombstoneOf } from './erased-records.ts';
+import { hostMayWrite, mayRead, mayDelete, type Requester, parseRequester } from './access.ts';
+import { contentKey } from './engram.ts';
+import type { EntryScope, EntryChanges } from './engram-scope.ts';
+import { CopyIndex, isConsolidated, mergedSideIds } from './erased-copies.ts';
+import { eraseWithCopies, hasUnerasedText, tombstoneKind } from './erased-records.ts';
 import type { Turn } from './part.ts';
-import type { Rights } from './rights.ts';
-import type { Scopes } from './scopes.ts';
-import type { Written } from './writer.ts';
+import type { PolicyCheck } from './rights.ts';
+import type { ScopeRegistry } from './scopes.ts';
+import type { WriteResult } from './writer.ts';
 
 /** Pending erasure tasks, keyed by memory id and task kind. */
 const TASK_TABLE = 'doomed';
 /** The `ErasureReport` of each requested erasure, by memory id. It is kept long enough for the caller to read it. */
 export const ERASURE_TABLE = 'erasure';
-const REPORT_KEPT: Millis = 3_600_000;
+const REPORT_TTL_MS: Millis = 3_600_000;
 const KEPT_MAX = 400; // keeps a report below the size limit of a record
 const TASK_TIMER = 'engram/erase ';
 const REPORT_TIMER = 'engram/report ';
@@ -62,7 +62,7 @@ interface Task {
 
 /** One erasure, shared by its tasks, with the totals for its report. After a restart the tasks continue without a report. */
 interface Job {
-  readonly speaker: Speaker;
+  readonly speaker: Requester;
   /** The content key of the erased memory, if the request was made on this host. */
   readonly gist: string | null;
   readonly kept: Map<string, KeptMemory>;
@@ -73,10 +73,10 @@ interface Job {
 export class Erasures {
   /** Called for each erased memory, possibly several times. Returns the agents with which the memory was shared. */
   onErased: (id: string, turn: Turn) => readonly string[] = () => [];
-  readonly #scopes: Scopes;
-  readonly #rights: Rights;
-  readonly #host: Speaker;
-  readonly #copies = new Copies();
+  readonly #scopes: ScopeRegistry;
+  readonly #rights: PolicyCheck;
+  readonly #host: Requester;
+  readonly #copies = new CopyIndex();
   readonly #tasks: Map<string, Task> = new Map();
   readonly #jobs: Map<string, Job> = new Map();
   /** Ids that this host has erased, and whose copies are already scheduled. */
@@ -86,10 +86,10 @@ export class Erasures {
    */
   readonly #stuck: Set<string> = new Set();
 
-  constructor(scopes: Scopes, rights: Rights, host: string) {
+  constructor(scopes: ScopeRegistry, rights: PolicyCheck, host: string) {
     this.#scopes = scopes;
     this.#rights = rights;
-    this.#host = speakerOf(host, undefined, new Set([host]));
+    this.#host = parseRequester(host, undefined, new Set([host]));
   }
 
   get busy(): boolean {
@@ -102,7 +102,7 @@ export class Erasures {
     if (table === ERASURE_TABLE) out.timer(REPORT_TIMER + key, now);
     if (table !== TASK_TABLE) return;
     const [id = '', kind = 'alone'] = key.split(' ');
-    this.#tasks.set(key, { kind: kind as TaskKind, id, job: jobOf(value as unknown as Speaker) });
+    this.#tasks.set(key, { kind: kind as TaskKind, id, job: newJob(value as unknown as Requester) });
     out.timer(TASK_TIMER + key, now);
   }
 
@@ -122,30 +122,30 @@ export class Erasures {
     return true;
   }
 
-  changed({ engrams, gone }: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void {
-    for (const engram of engrams) {
-      const originals = this.#copies.note(engram);
+  changed({ engrams, gone }: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
+    for (const entry of engrams) {
+      const originals = this.#copies.index(entry);
       if (turn === null || !originals.some((each) => this.#isErased(each))) continue;
-      this.#schedule('copy', engram.id, jobOf(this.#host), turn);
+      this.#schedule('copy', entry.id, newJob(this.#host), turn);
     }
-    if (turn !== null) for (const id of gone) this.#gone(id, turn);
+    if (turn !== null) for (const id of gone) this.#onDeleted(id, turn);
   }
 
   /** Whether a memory that is no longer readable still has text or copies to erase. */
-  hasRemains(scope: EngramScope, id: string): boolean {
-    const tombstone = tombstoneOf(scope, id);
+  hasRemains(scope: EntryScope, id: string): boolean {
+    const tombstone = tombstoneKind(scope, id);
     if (tombstone !== 'erased') return tombstone !== null;
-    return holdsText(scope, id) || this.#copies.followersOf(id).some(([, { originals }]) => originals.includes(id));
+    return hasUnerasedText(scope, id) || this.#copies.findFollowers(id).some(([, { originals }]) => originals.includes(id));
   }
 
   /**
    * Erases a memory. The caller must have checked permission. `kept` lists the memories found so far that cannot be erased, and
    * the report has the final list.
    */
-  begin(name: string, id: string, withCopies: boolean, speaker: Speaker, turn: Turn): { written: Written; kept: string[] } {
-    const scope = this.#scopes.use(name, turn.out);
-    const engram = scope.read(id);
-    const job = jobOf(speaker, engram === null ? null : gistOf(engram));
+  begin(name: string, id: string, withCopies: boolean, requester: Requester, turn: Turn): { written: WriteResult; kept: string[] } {
+    const scope = this.#scopes.getForWrite(name, turn.out);
+    const entry = scope.read(id);
+    const job = newJob(requester, entry === null ? null : contentKey(entry));
     const written = this.#erase(scope, id, withCopies, job, turn);
     if (written.ok) this.#jobs.set(id, job);
     this.#report(turn);
@@ -154,50 +154,50 @@ export class Erasures {
 
   /** Erases the copies of `agent`'s shared memory `id` that were accepted on this host. */
   eraseAccepted(agent: string, id: string, turn: Turn): void {
-    for (const [copy, { origin }] of this.#copies.followersOf(id)) {
-      if (origin === `${agent}#${id}`) this.#schedule('copy', copy, jobOf(this.#host), turn);
+    for (const [copy, { origin }] of this.#copies.findFollowers(id)) {
+      if (origin === `${agent}#${id}`) this.#schedule('copy', copy, newJob(this.#host), turn);
     }
   }
 
-  #gone(id: string, turn: Turn): void {
-    const scope = this.#scopes.of(id);
+  #onDeleted(id: string, turn: Turn): void {
+    const scope = this.#scopes.findByEntryId(id);
     if (scope === null || scope.name.startsWith('control/')) return;
-    if (tombstoneOf(scope, id) !== 'erased') return this.#copies.withdrawn(id, turn.out);
+    if (tombstoneKind(scope, id) !== 'erased') return this.#copies.markWithdrawn(id, turn.out);
     this.#copies.remove(id, turn.out);
     if (this.#handled.delete(id)) return;
-    const job = jobOf(this.#host);
-    if (!this.#stuck.has(id) && this.#mayWrite(scope) && holdsText(scope, id)) this.#schedule('rest', id, job, turn);
-    this.#reachCopies(id, job, turn);
+    const job = newJob(this.#host);
+    if (!this.#stuck.has(id) && this.#mayWrite(scope) && hasUnerasedText(scope, id)) this.#schedule('rest', id, job, turn);
+    this.#scheduleCopies(id, job, turn);
   }
 
   #run({ kind, id, job }: Task, turn: Turn): void {
-    const scope = this.#scopes.of(id);
+    const scope = this.#scopes.findByEntryId(id);
     if (scope === null) return;
     if (kind === 'rest') {
-      if (holdsText(scope, id)) eraseWithCopies(this.#scopes.use(scope.name, turn.out), id, turn.now);
-      if (holdsText(scope, id)) this.#stuck.add(id);
+      if (hasUnerasedText(scope, id)) eraseWithCopies(this.#scopes.getForWrite(scope.name, turn.out), id, turn.now);
+      if (hasUnerasedText(scope, id)) this.#stuck.add(id);
       return;
     }
-    const tombstone = tombstoneOf(scope, id);
+    const tombstone = tombstoneKind(scope, id);
     if (tombstone === 'erased' || (kind === 'alone' && tombstone !== null)) return;
     if (kind === 'follower' && !this.#isConsolidation(scope, id, job)) return;
     const refusal = this.#refusal(scope, job.speaker, turn);
-    const written = refusal ?? this.#erase(this.#scopes.use(scope.name, turn.out), id, kind !== 'alone', job, turn);
+    const written = refusal ?? this.#erase(this.#scopes.getForWrite(scope.name, turn.out), id, kind !== 'alone', job, turn);
     if (written.ok) job.copies += 1;
     else job.kept.set(id, { id, reason: 'refused', message: written.message.slice(0, 400) });
   }
 
-  #erase(scope: EngramScope, id: string, withCopies: boolean, job: Job, turn: Turn): Written {
-    const engram = scope.read(id);
+  #erase(scope: EntryScope, id: string, withCopies: boolean, job: Job, turn: Turn): WriteResult {
+    const entry = scope.read(id);
     const written = withCopies ? eraseWithCopies(scope, id, turn.now) : scope.erase(id, turn.now);
     if (!written.ok) return written;
     job.kept.delete(id);
     this.#copies.remove(id, turn.out);
     if (withCopies) {
       this.#handled.add(id);
-      this.#reachCopies(id, job, turn);
+      this.#scheduleCopies(id, job, turn);
     }
-    for (const part of engram === null ? [] : this.#partsOf(scope, engram, job.speaker)) {
+    for (const part of entry === null ? [] : this.#constituents(scope, entry, job.speaker)) {
       const kept = this.#whyKept(scope, part, job.speaker);
       if (kept !== null) job.kept.set(part.id, kept);
       else this.#schedule(withCopies ? 'copy' : 'alone', part.id, job, turn);
@@ -205,28 +205,28 @@ export class Erasures {
     return written;
   }
 
-  #reachCopies(id: string, job: Job, turn: Turn): void {
+  #scheduleCopies(id: string, job: Job, turn: Turn): void {
     for (const agent of this.onErased(id, turn)) job.recipients.add(agent);
-    for (const [follower, { originals, sources }] of this.#copies.followersOf(id)) {
+    for (const [follower, { originals, sources }] of this.#copies.findFollowers(id)) {
       if (originals.includes(id)) this.#schedule('copy', follower, job, turn);
       else if (sources.length > 1) this.#schedule('follower', follower, job, turn);
     }
   }
 
   /** Returns the memories that this one was consolidated or merged from. */
-  #partsOf(scope: EngramScope, engram: memory.EngramRecord, speaker: Speaker): readonly memory.EngramRecord[] {
-    if (!mayRead(speaker, scope.name, this.#scopes.settings(scope.name))) return [];
+  #constituents(scope: EntryScope, entry: memory.EngramRecord, requester: Requester): readonly memory.EngramRecord[] {
+    if (!mayRead(requester, scope.name, this.#scopes.settings(scope.name))) return [];
     const read = (ids: readonly string[]): readonly memory.EngramRecord[] => ids.flatMap((each) => scope.read(each) ?? []);
-    const sources = engram.sources.length < 2 ? [] : read(engram.sources);
-    const gists = new Set(sources.map(gistOf));
-    const isWhole = sources.length === engram.sources.length;
-    const isRepeated = gists.size === 1 && (isWhole || isConsolidated(engram) || gists.has(gistOf(engram)));
-    return isRepeated ? sources : read(mergedInto(engram));
+    const sources = entry.sources.length < 2 ? [] : read(entry.sources);
+    const contentKeys = new Set(sources.map(contentKey));
+    const hasAllSources = sources.length === entry.sources.length;
+    const isRepeated = contentKeys.size === 1 && (hasAllSources || isConsolidated(entry) || contentKeys.has(contentKey(entry)));
+    return isRepeated ? sources : read(mergedSideIds(entry));
   }
 
-  #whyKept(scope: EngramScope, part: memory.EngramRecord, speaker: Speaker): KeptMemory | null {
+  #whyKept(scope: EntryScope, part: memory.EngramRecord, requester: Requester): KeptMemory | null {
     const { id, author, archived } = part;
-    if (!owns(speaker, author, this.#scopes.settings(scope.name))) {
+    if (!mayDelete(requester, author, this.#scopes.settings(scope.name))) {
       return { id, reason: 'not-owned', message: `it has the same text and belongs to ${author}` };
     }
     if (!archived) return { id, reason: 'in-use', message: 'it has the same text and is not archived' };
@@ -234,32 +234,32 @@ export class Erasures {
   }
 
   /** Detects a consolidated memory by its content, because earlier releases did not mark them. */
-  #isConsolidation(scope: EngramScope, id: string, { gist }: Job): boolean {
-    const engram = scope.read(id);
-    if (engram === null) return false;
-    const own = gistOf(engram);
+  #isConsolidation(scope: EntryScope, id: string, { gist }: Job): boolean {
+    const entry = scope.read(id);
+    if (entry === null) return false;
+    const own = contentKey(entry);
     let isRepeated = own === gist;
-    for (const each of engram.sources) {
+    for (const each of entry.sources) {
       const source = scope.read(each);
-      if (source !== null && gistOf(source) !== own) return false;
+      if (source !== null && contentKey(source) !== own) return false;
       isRepeated ||= source !== null;
     }
     return isRepeated;
   }
 
-  #refusal(scope: EngramScope, speaker: Speaker, turn: Turn): { readonly ok: false; readonly message: string } | null {
+  #refusal(scope: EntryScope, requester: Requester, turn: Turn): { readonly ok: false; readonly message: string } | null {
     if (!this.#mayWrite(scope)) return { ok: false, message: `this replica may not write to ${scope.name}` };
     const envelope = { id: turn.ctx.nextId(), type: memory.EraseIntent.type, data: {} } as Envelope;
-    return this.#rights.refusal({ ...turn, speaker, envelope }, scope.name);
+    return this.#rights.refusal({ ...turn, speaker: requester, envelope }, scope.name);
   }
 
-  #mayWrite({ name, scope }: EngramScope): boolean {
+  #mayWrite({ name, scope }: EntryScope): boolean {
     return hostMayWrite(this.#host.name, this.#scopes.settings(name)) && scope.keys?.mayWrite !== false;
   }
 
   #isErased(id: string): boolean {
-    const scope = this.#scopes.of(id);
-    return scope !== null && tombstoneOf(scope, id) === 'erased';
+    const scope = this.#scopes.findByEntryId(id);
+    return scope !== null && tombstoneKind(scope, id) === 'erased';
   }
 
   #schedule(kind: TaskKind, id: string, job: Job, { now, out }: Turn): void {
@@ -277,12 +277,12 @@ export class Erasures {
       const report: ErasureReport = { copies, kept: [...kept.values()].slice(0, KEPT_MAX), recipients: [...recipients] };
       const isEmpty = copies + kept.size + recipients.size === 0;
       out.put(ERASURE_TABLE, id, isEmpty ? null : report);
-      if (!isEmpty) out.timer(REPORT_TIMER + id, now + REPORT_KEPT);
+      if (!isEmpty) out.timer(REPORT_TIMER + id, now + REPORT_TTL_MS);
     }
     this.#jobs.clear();
   }
 }
 
-function jobOf(speaker: Speaker, gist: string | null = null): Job {
-  return { speaker, gist, kept: new Map(), recipients: new Set(), copies: 0 };
+function newJob(requester: Requester, gist: string | null = null): Job {
+  return { speaker: requester, gist, kept: new Map(), recipients: new Set(), copies: 0 };
 }

@@ -13,9 +13,9 @@ import { LargeMap, RibltSketch } from '../../../core/structures/index.ts';
 import type { Backlog } from './backlog.ts';
 import type { Log } from './log.ts';
 import { KINDS, OperationReader } from './operation.ts';
-import { type LocalDot, DOT_LOG, dotOf, LiveRecord, type KeptRecord, type FoldedLog } from './live-record.ts';
+import { type LocalDot, DOTS_PER_LOG, makeDot, LiveRecord, type KeptRecord, type FoldedLog } from './live-record.ts';
 const ALL = 0xffff_ffff;
-const erased = new OperationReader();
+const eraseTarget = new OperationReader();
 
 export interface FoldRules {
   readonly logs: readonly Log[];
@@ -33,7 +33,7 @@ export class Fold {
   /** The folded state of each log, by log index. */
   readonly #folded: FoldedLog[];
   readonly #operation = new OperationReader();
-  #sketches = true;
+  #isSketching = true;
 
   /** `folded` receives the state. It is either the logs themselves, or a separate array for a refold that runs alongside. */
   constructor(rules: FoldRules, folded: FoldedLog[]) {
@@ -45,102 +45,102 @@ export class Fold {
   /** Resets the state to what the logs' compacted prefixes contain. All later operations must then be folded again. */
   clear(): void {
     this.sketch = new RibltSketch(this.#rules.cells);
-    this.backlog?.noteAll(this.records());
+    this.backlog?.enqueueAll(this.records());
     for (const log of this.#rules.logs) Object.assign(log, { folded: log.base, records: [], early: new Map() });
-    const cut = new LargeMap<LocalDot, true>();
-    for (const log of this.#rules.logs) for (const record of this.#revive(log)) cut.set(record, true);
+    const compactedRecords = new LargeMap<LocalDot, true>();
+    for (const log of this.#rules.logs) for (const record of this.#restoreCompacted(log)) compactedRecords.set(record, true);
     for (const log of this.#rules.logs) for (const sequence of log.kept) this.#supersede(log, sequence);
-    for (const record of cut.keys()) this.#show(record, this.record(record)!);
+    for (const record of compactedRecords.keys()) this.#commitRecord(record, this.record(record)!);
   }
 
   /**
    * Rebuilds the state incrementally and swaps it in at the end. The old state stays readable and writable meanwhile. Used when
    * operations that were already applied become invalid, after a revocation or a fork.
    */
-  *again(): Generator<void, void> {
+  *refold(): Generator<void, void> {
     const { logs } = this.#rules;
     const next = new Fold(this.#rules, []);
-    const cut = new LargeMap<LocalDot, true>();
-    for (const log of logs) for (const record of next.#revive(log)) yield cut.set(record, true);
+    const compactedRecords = new LargeMap<LocalDot, true>();
+    for (const log of logs) for (const record of next.#restoreCompacted(log)) yield compactedRecords.set(record, true);
     for (const log of logs) for (const sequence of log.kept) yield next.#supersede(log, sequence);
-    for (const record of cut.keys()) yield next.#show(record, next.record(record)!);
-    yield* next.#follow();
-    const differ = new LargeMap<LocalDot, true>();
+    for (const record of compactedRecords.keys()) yield next.#commitRecord(record, next.record(record)!);
+    yield* next.#catchUp();
+    const changed = new LargeMap<LocalDot, true>();
     for (const fold of [this, next]) {
       for (const dot of fold.records()) {
-        if (!alike(this.record(dot), next.record(dot))) differ.set(dot, true);
+        if (!haveSameDigest(this.record(dot), next.record(dot))) changed.set(dot, true);
         yield;
       }
     }
-    yield* next.#follow(); // operations that arrived in the meantime
-    for (const log of logs) Object.assign(log, next.#of(log.index));
+    yield* next.#catchUp(); // operations that arrived in the meantime
+    for (const log of logs) Object.assign(log, next.#stateFor(log.index));
     this.sketch = next.sketch;
-    this.backlog?.noteAll(differ.keys());
+    this.backlog?.enqueueAll(changed.keys());
   }
 
   /** Folds the valid operations that the current state has already applied, until this fold has caught up. */
-  *#follow(): Generator<void, void> {
+  *#catchUp(): Generator<void, void> {
     // Repeat until a whole pass finds nothing new, because operations arrive between steps.
     for (let more = true; more;) {
       more = false;
       for (const log of this.#rules.logs) {
-        for (const own = this.#of(log.index); own.folded < Math.min(log.folded, log.foldable); yield) {
-          this.next(log);
+        for (const own = this.#stateFor(log.index); own.folded < Math.min(log.folded, log.foldable); yield) {
+          this.applyNext(log);
           more = true;
         }
       }
     }
   }
 
-  #of(log: number): FoldedLog {
+  #stateFor(log: number): FoldedLog {
     return (this.#folded[log] ??= { folded: this.#rules.logs[log]!.base, records: [], early: new Map() });
   }
 
   /** Runs a bulk load with the sketch disabled, and then builds the sketch once from the final records. */
   load(fold: () => void): void {
-    this.#sketches = false;
+    this.#isSketching = false;
     fold();
-    this.#sketches = true;
+    this.#isSketching = true;
     this.sketch = new RibltSketch(this.#rules.cells);
-    for (const dot of this.records()) this.#show(dot, this.record(dot)!);
+    for (const dot of this.records()) this.#commitRecord(dot, this.record(dot)!);
   }
 
   /** Restores the live items of a log's compacted prefix, and yields their records. */
-  *#revive(log: Log): Iterable<LocalDot> {
+  *#restoreCompacted(log: Log): Iterable<LocalDot> {
     const operation = this.#operation;
     for (const [i, sequence] of log.kept.entries()) {
       if (log.keptMasks[i] === 0) continue;
       log.read(sequence, operation);
-      const dot = dotOf(log.index, sequence);
-      const recordDot = operation.creates ? dot : dotOf(log.logs[operation.recordLog]!, operation.recordSeq);
-      lived(this.#opened(recordDot), dot, log.keptMasks[i]!);
+      const dot = makeDot(log.index, sequence);
+      const recordDot = operation.creates ? dot : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
+      addLive(this.#mutableRecord(recordDot), dot, log.keptMasks[i]!);
       yield recordDot;
     }
   }
 
   /** Applies what a compacted operation supersedes in the rows of other logs, which may have been compacted earlier. */
   #supersede(log: Log, sequence: number): void {
-    const recordDot = this.recordOf(dotOf(log.index, sequence)); // also reads the operation into `#operation`
-    const record = this.record(recordDot) === null ? null : this.#opened(recordDot);
+    const recordDot = this.targetRecord(makeDot(log.index, sequence)); // also reads the operation into `#operation`
+    const record = this.record(recordDot) === null ? null : this.#mutableRecord(recordDot);
     const { kind, recordLog, recordSeq, creationMask, supersedes } = this.#operation;
     const { logs, mayErase } = this.#rules;
-    const one = (number: number, at: number, mask: number): void => {
+    const applyToTarget = (number: number, at: number, mask: number): void => {
       const target = logs[log.logs[number]!]!;
       const erases = KINDS[kind] === 'erase';
       if (record === null || (erases && !mayErase(log.name.author, target.name.author))) return;
-      this.#kill(record, dotOf(target.index, at), erases ? ALL : mask);
+      this.#supersedeItems(record, makeDot(target.index, at), erases ? ALL : mask);
     };
-    if (creationMask !== 0) one(recordLog, recordSeq, creationMask);
-    for (let i = 0; i < supersedes.length; i += 3) one(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
-    // Remember this fully superseded operation. Compaction may have dropped the chain that led to it, and `operationsOf` must
+    if (creationMask !== 0) applyToTarget(recordLog, recordSeq, creationMask);
+    for (let i = 0; i < supersedes.length; i += 3) applyToTarget(supersedes[i]!, supersedes[i + 1]!, supersedes[i + 2]!);
+    // Remember this fully superseded operation. Compaction may have dropped the chain that led to it, and `recordOperations` must
     // still find the rows that it supersedes.
-    const dot = dotOf(log.index, sequence);
+    const dot = makeDot(log.index, sequence);
     const isBare = supersedes.length > 0 && log.keptMasks[log.row(sequence)] === 0;
     if (record !== null && isBare && record.bare?.includes(dot) !== true) (record.bare ??= []).push(dot);
   }
 
   /** Updates the bookkeeping after a log was compacted. The live items do not change. */
-  noteCut(log: Log): void {
+  onCompacted(log: Log): void {
     for (const [i, sequence] of log.kept.entries()) {
       if (log.keptMasks[i] !== 0) continue;
       log.read(sequence, this.#operation);
@@ -150,7 +150,7 @@ export class Fold {
 
   /** Returns the state of the record that this operation created or will create, or null. Do not modify the result. */
   record(dot: LocalDot): LiveRecord | null {
-    const kept = this.#kept(dot);
+    const kept = this.#stored(dot);
     if (typeof kept !== 'number') return kept;
     const record = new LiveRecord();
     record.live = [dot, kept];
@@ -159,25 +159,25 @@ export class Fold {
   }
 
   has(dot: LocalDot): boolean {
-    return this.#kept(dot) !== null;
+    return this.#stored(dot) !== null;
   }
 
   /** Whether no operation has changed the record since it was created. */
   isUnchanged(dot: LocalDot): boolean {
-    return typeof this.#kept(dot) === 'number';
+    return typeof this.#stored(dot) === 'number';
   }
 
   /** Returns the record's state for modification, creating it if necessary. */
-  #opened(dot: LocalDot): LiveRecord {
+  #mutableRecord(dot: LocalDot): LiveRecord {
     const record = this.record(dot) ?? new LiveRecord();
-    this.#keep(dot, record);
+    this.#store(dot, record);
     return record;
   }
 
-  #kept(dot: LocalDot): KeptRecord | null {
-    const index = Math.floor(dot / DOT_LOG);
-    const { records, early } = this.#of(index);
-    const sequence = dot % DOT_LOG;
+  #stored(dot: LocalDot): KeptRecord | null {
+    const index = Math.floor(dot / DOTS_PER_LOG);
+    const { records, early } = this.#stateFor(index);
+    const sequence = dot % DOTS_PER_LOG;
     const at = sequence - this.#rules.logs[index]!.base;
     return at >= 0 && at < records.length ? records[at]! : (early.get(sequence) ?? null);
   }
@@ -188,37 +188,37 @@ export class Fold {
    */
   *records(): Generator<LocalDot, void> {
     for (const log of this.#rules.logs) {
-      const folded = this.#of(log.index);
+      const folded = this.#stateFor(log.index);
       for (let at = log.base; at < log.base + folded.records.length; at = Math.max(at + 1, log.base)) {
-        if ((folded.records[at - log.base] ?? null) !== null) yield dotOf(log.index, at);
+        if ((folded.records[at - log.base] ?? null) !== null) yield makeDot(log.index, at);
       }
-      for (const sequence of folded.early.keys()) yield dotOf(log.index, sequence);
+      for (const sequence of folded.early.keys()) yield makeDot(log.index, sequence);
     }
   }
 
   /** Returns the record that an operation applies to. */
-  recordOf(dot: LocalDot): LocalDot {
-    const log = this.#rules.logs[Math.floor(dot / DOT_LOG)]!;
-    log.read(dot % DOT_LOG, this.#operation);
+  targetRecord(dot: LocalDot): LocalDot {
+    const log = this.#rules.logs[Math.floor(dot / DOTS_PER_LOG)]!;
+    log.read(dot % DOTS_PER_LOG, this.#operation);
     const { creates, recordLog, recordSeq } = this.#operation;
-    return creates ? dot : dotOf(log.logs[recordLog]!, recordSeq);
+    return creates ? dot : makeDot(log.logs[recordLog]!, recordSeq);
   }
 
   /** Returns the record's operations that are still stored: the live ones and, transitively, those that they supersede. */
-  operationsOf(record: LocalDot): readonly LocalDot[] {
+  recordOperations(record: LocalDot): readonly LocalDot[] {
     const { logs } = this.#rules;
     const { live = [], bare = null } = this.record(record) ?? {};
     const operation = this.#operation;
     const all = new Set<LocalDot>([record, ...live.filter((_, i) => i % 2 === 0), ...(bare ?? [])]);
     for (const dot of all) {
-      const log = logs[Math.floor(dot / DOT_LOG)]!;
-      const sequence = dot % DOT_LOG;
-      // `recordOf` also reads it into `operation`.
-      const here = sequence < log.length && log.row(sequence) !== -1 && this.recordOf(dot) === record;
-      if (!here || KINDS[operation.kind] === 'erase') all.delete(dot);
-      if (!here) continue;
+      const log = logs[Math.floor(dot / DOTS_PER_LOG)]!;
+      const sequence = dot % DOTS_PER_LOG;
+      // `targetRecord` also reads it into `operation`.
+      const isStored = sequence < log.length && log.row(sequence) !== -1 && this.targetRecord(dot) === record;
+      if (!isStored || KINDS[operation.kind] === 'erase') all.delete(dot);
+      if (!isStored) continue;
       const { supersedes } = operation;
-      for (let i = 0; i < supersedes.length; i += 3) all.add(dotOf(log.logs[supersedes[i]!]!, supersedes[i + 1]!));
+      for (let i = 0; i < supersedes.length; i += 3) all.add(makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!));
     }
     return [...all];
   }
@@ -227,29 +227,29 @@ export class Fold {
   forget(dot: LocalDot): void {
     const record = this.record(dot)!;
     this.sketch.remove(record.low, record.high);
-    this.#keep(dot, null);
+    this.#store(dot, null);
   }
 
   /** Applies the next operation of a log. */
-  next(log: Log): void {
-    const folded = this.#of(log.index);
+  applyNext(log: Log): void {
+    const folded = this.#stateFor(log.index);
     const sequence = folded.folded;
     const operation = this.#operation;
     log.read(sequence, operation);
-    const dot = dotOf(log.index, sequence);
-    const recordDot = operation.creates ? dot : dotOf(log.logs[operation.recordLog]!, operation.recordSeq);
-    this.backlog?.note(log, sequence, recordDot);
+    const dot = makeDot(log.index, sequence);
+    const recordDot = operation.creates ? dot : makeDot(log.logs[operation.recordLog]!, operation.recordSeq);
+    this.backlog?.enqueue(log, sequence, recordDot);
     // `records` has a slot for every folded operation. State that arrived for this one ahead of time moves there from `early`.
     folded.records.push(folded.early.get(sequence) ?? null);
     folded.early.delete(sequence);
-    const record = this.#opened(recordDot);
-    if (record.live.length > 0 && this.#sketches) this.sketch.remove(record.low, record.high);
+    const record = this.#mutableRecord(recordDot);
+    if (record.live.length > 0 && this.#isSketching) this.sketch.remove(record.low, record.high);
     const { supersedes } = operation;
     if (KINDS[operation.kind] === 'erase') this.#erase(log, operation, record, recordDot);
     else {
-      if (operation.creationMask !== 0) this.#kill(record, recordDot, operation.creationMask);
+      if (operation.creationMask !== 0) this.#supersedeItems(record, recordDot, operation.creationMask);
       for (let i = 0; i < supersedes.length; i += 3) {
-        this.#kill(record, dotOf(log.logs[supersedes[i]!]!, supersedes[i + 1]!), supersedes[i + 2]!);
+        this.#supersedeItems(record, makeDot(log.logs[supersedes[i]!]!, supersedes[i + 1]!), supersedes[i + 2]!);
       }
     }
     const { changes } = operation;
@@ -261,17 +261,17 @@ export class Fold {
       if (record.early!.size === 0) record.early = null;
       if (log.erasing.has(sequence) && early === ALL) log.strip(sequence);
     }
-    if (mask !== 0) lived(record, dot, mask);
+    if (mask !== 0) addLive(record, dot, mask);
     else if (changes === 0 && KINDS[operation.kind] !== 'erase') (record.bare ??= []).push(dot);
     folded.folded = sequence + 1;
-    if (record.live.length > 0) this.#show(recordDot, record);
-    else if (record.early === null && record.bare === null) this.#keep(recordDot, null);
+    if (record.live.length > 0) this.#commitRecord(recordDot, record);
+    else if (record.early === null && record.bare === null) this.#store(recordDot, null);
   }
 
-  #keep(dot: LocalDot, record: KeptRecord | null): void {
-    const index = Math.floor(dot / DOT_LOG);
-    const { records, early } = this.#of(index);
-    const sequence = dot % DOT_LOG;
+  #store(dot: LocalDot, record: KeptRecord | null): void {
+    const index = Math.floor(dot / DOTS_PER_LOG);
+    const { records, early } = this.#stateFor(index);
+    const sequence = dot % DOTS_PER_LOG;
     const at = sequence - this.#rules.logs[index]!.base;
     if (at >= 0 && at < records.length) records[at] = record;
     else if (record === null) early.delete(sequence);
@@ -281,26 +281,26 @@ export class Fold {
   #erase(log: Log, operation: OperationReader, record: LiveRecord, recordDot: LocalDot): void {
     const { logs, mayErase } = this.#rules;
     const { supersedes } = operation;
-    const gone = new Map<Log, number[]>();
-    const one = (target: Log, sequence: number): void => {
+    const toStrip = new Map<Log, number[]>();
+    const applyToTarget = (target: Log, sequence: number): void => {
       if (!mayErase(log.name.author, target.name.author)) return;
       target.erasing.add(sequence);
-      this.#kill(record, dotOf(target.index, sequence), ALL);
-      if (sequence >= this.#of(target.index).folded || target.row(sequence) === -1) return;
+      this.#supersedeItems(record, makeDot(target.index, sequence), ALL);
+      if (sequence >= this.#stateFor(target.index).folded || target.row(sequence) === -1) return;
       // Strip only operations of the same record. Otherwise the result would depend on the order of arrival.
-      target.read(sequence, erased);
-      const of = erased.creates ? dotOf(target.index, sequence) : dotOf(target.logs[erased.recordLog]!, erased.recordSeq);
-      if (of !== recordDot) return;
-      const sequences = gone.get(target);
-      if (sequences === undefined) gone.set(target, [sequence]);
+      target.read(sequence, eraseTarget);
+      const targetRecordDot = eraseTarget.creates ? makeDot(target.index, sequence) : makeDot(target.logs[eraseTarget.recordLog]!, eraseTarget.recordSeq);
+      if (targetRecordDot !== recordDot) return;
+      const sequences = toStrip.get(target);
+      if (sequences === undefined) toStrip.set(target, [sequence]);
       else sequences.push(sequence);
     };
-    if (operation.creationMask !== 0) one(logs[Math.floor(recordDot / DOT_LOG)]!, recordDot % DOT_LOG);
-    for (let i = 0; i < supersedes.length; i += 3) one(logs[log.logs[supersedes[i]!]!]!, supersedes[i + 1]!);
-    for (const [target, sequences] of gone) target.strip(...sequences);
+    if (operation.creationMask !== 0) applyToTarget(logs[Math.floor(recordDot / DOTS_PER_LOG)]!, recordDot % DOTS_PER_LOG);
+    for (let i = 0; i < supersedes.length; i += 3) applyToTarget(logs[log.logs[supersedes[i]!]!]!, supersedes[i + 1]!);
+    for (const [target, sequences] of toStrip) target.strip(...sequences);
   }
 
-  #kill(record: LiveRecord, dot: LocalDot, mask: number): void {
+  #supersedeItems(record: LiveRecord, dot: LocalDot, mask: number): void {
     const { live } = record;
     for (let i = 0; i < live.length; i += 2) {
       if (live[i] !== dot) continue;
@@ -311,17 +311,17 @@ export class Fold {
     }
     // The target is not live. If it has not been folded yet, remember the mask. Otherwise it is already superseded or belongs to
     // another record.
-    if (dot % DOT_LOG < this.#of(Math.floor(dot / DOT_LOG)).folded) return;
+    if (dot % DOTS_PER_LOG < this.#stateFor(Math.floor(dot / DOTS_PER_LOG)).folded) return;
     record.early ??= new Map();
     record.early.set(dot, ((record.early.get(dot) ?? 0) | mask) >>> 0);
   }
 
   /** Adds a record to the sketch, and stores it as a plain mask if only its creation is live. */
-  #show(dot: LocalDot, record: LiveRecord): void {
+  #commitRecord(dot: LocalDot, record: LiveRecord): void {
     const { live, early, bare } = record;
     if (live.length === 0) return;
-    if (live.length === 2 && live[0] === dot && early === null && bare === null) this.#keep(dot, live[1]!);
-    if (!this.#sketches) return;
+    if (live.length === 2 && live[0] === dot && early === null && bare === null) this.#store(dot, live[1]!);
+    if (!this.#isSketching) return;
     this.#digest(record);
     this.sketch.add(record.low, record.high);
   }
@@ -337,18 +337,18 @@ export class Fold {
     for (let i = 0; i < live.length; i += 2) {
       const dot = live[i]!;
       const mask = live[i + 1]! | 0;
-      const log = logs[Math.floor(dot / DOT_LOG)]!;
-      const sequence = dot % DOT_LOG;
-      const a = mixed(log.lowAt(sequence) ^ salt[0], Math.imul(mask, 0x9e3779b1) ^ salt[1]);
+      const log = logs[Math.floor(dot / DOTS_PER_LOG)]!;
+      const sequence = dot % DOTS_PER_LOG;
+      const a = mixHash(log.lowAt(sequence) ^ salt[0], Math.imul(mask, 0x9e3779b1) ^ salt[1]);
       low ^= a;
-      high ^= mixed(log.highAt(sequence) ^ salt[1], a ^ mask);
+      high ^= mixHash(log.highAt(sequence) ^ salt[1], a ^ mask);
     }
     record.low = low;
     record.high = high;
   }
 }
 
-function alike(a: LiveRecord | null, b: LiveRecord | null): boolean {
+function haveSameDigest(a: LiveRecord | null, b: LiveRecord | null): boolean {
   const [before, after] = [a?.live.length ?? 0, b?.live.length ?? 0];
   return before === after && (before === 0 || (a!.low === b!.low && a!.high === b!.high));
 }
@@ -357,7 +357,7 @@ function alike(a: LiveRecord | null, b: LiveRecord | null): boolean {
  * Adds a live operation. Short arrays are created at their exact size, because `push` reserves about sixteen more slots, and
  * every record has such an array.
  */
-function lived(record: LiveRecord, dot: LocalDot, mask: number): void {
+function addLive(record: LiveRecord, dot: LocalDot, mask: number): void {
   const { live } = record;
   if (live.length === 0) record.live = [dot, mask];
   else if (live.length === 2) record.live = [live[0]!, live[1]!, dot, mask];
@@ -365,7 +365,7 @@ function lived(record: LiveRecord, dot: LocalDot, mask: number): void {
 }
 
 /** Mixes two 32-bit integers with the MurmurHash3 finalizer. */
-export function mixed(a: number, b: number): number {
+export function mixHash(a: number, b: number): number {
   let h = Math.imul(a ^ (a >>> 16), 0x85ebca6b) ^ b;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);

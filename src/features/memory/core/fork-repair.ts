@@ -12,9 +12,9 @@
  */
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
-import { branchesOf, claimedFork } from './fork.ts';
+import { branchIds, claimedFork } from './fork.ts';
 import { ByteWriter } from './lanes.ts';
-import { firstOf, headStatement, type Log, type Segment, step } from './log.ts';
+import { initialChain, headStatement, type Log, type Segment, extendChain } from './log.ts';
 import { KINDS, type LogName, OperationReader, writeHeader } from './operation.ts';
 import type { Scope } from './scope.ts';
 
@@ -28,12 +28,12 @@ export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
     const at = log.frozenAt!;
     if (log.signed <= at || !isRepairable(scope, log)) continue;
     const name = repairedName(log, log.lowAt(at));
-    const repaired = (): number => Math.min(log.signed, at + (scope.log(name)?.length ?? 0));
-    if (repaired() < log.signed && equalBytes(log.name.author, keys.publicKey) && !isReferredTo(scope, log)) {
-      const taken = scope.take(signedAgain(scope, log, name, keys), now, true);
+    const repairedUntil = (): number => Math.min(log.signed, at + (scope.log(name)?.length ?? 0));
+    if (repairedUntil() < log.signed && equalBytes(log.name.author, keys.publicKey) && !isReferredTo(scope, log)) {
+      const taken = scope.take(signBranchAsNewLog(scope, log, name, keys), now, true);
       if (taken.ok) operations += taken.added;
     }
-    const copied = Array.from({ length: repaired() - at }, (_, i) => at + i).filter((each) => log.payload(each).length > 0);
+    const copied = Array.from({ length: repairedUntil() - at }, (_, i) => at + i).filter((each) => log.payload(each).length > 0);
     for (const each of copied) log.erasing.add(each);
     log.strip(...copied);
   }
@@ -44,7 +44,7 @@ export function repairForks(scope: Scope, keys: KeyPair, now: number): number {
 export function isRepaired(scope: Scope, log: Log): boolean {
   if (!isRepairable(scope, log)) return false;
   const at = log.frozenAt!;
-  const branches = [...branchesOf(scope.forks.get(log)!, scope.options.crypto), ...(log.signed > at ? [log.lowAt(at)] : [])];
+  const branches = [...branchIds(scope.forks.get(log)!, scope.options.crypto), ...(log.signed > at ? [log.lowAt(at)] : [])];
   return branches.every((each) => (scope.log(repairedName(log, each))?.length ?? 0) > 0) && !isReferredTo(scope, log);
 }
 
@@ -80,42 +80,42 @@ function isReferredTo(scope: Scope, forked: Log): boolean {
 }
 
 /** Re-encodes and signs the frozen operations as a new log, with the same timestamps and payloads. */
-function signedAgain(scope: Scope, log: Log, name: LogName, keys: KeyPair): Segment {
+function signBranchAsNewLog(scope: Scope, log: Log, name: LogName, keys: KeyPair): Segment {
   const { crypto: primitives } = scope.options;
   const at = log.frozenAt!;
-  const first = firstOf(name, scope.hash, primitives);
+  const first = initialChain(name, scope.hash, primitives);
   /** The logs that the new log refers to. It numbers them from 1, because 0 is the log itself. */
   const others: Log[] = [];
-  const place = (number: number, sequence: number): readonly [number, number] => {
+  const remapReference = (number: number, sequence: number): readonly [number, number] => {
     const target = scope.logs[log.logs[number]!]!;
     if (target === log && sequence >= at) return [0, sequence - at];
     return [others.indexOf(target) + 1 || others.push(target), sequence];
   };
-  const to = new ByteWriter();
+  const writer = new ByteWriter();
   const operation = new OperationReader();
   const stripped: number[] = [];
   let [chain, before, named] = [first, log.stamp(-1), 1];
   for (let sequence = at; sequence < log.signed; sequence++) {
     log.read(sequence, operation);
     const { creates, recordLog, recordSeq, creationMask: mask, supersedes, sources, changes } = operation;
-    const record = creates ? null : place(recordLog, recordSeq);
+    const record = creates ? null : remapReference(recordLog, recordSeq);
     const parts = {
       kind: KINDS[operation.kind]!,
       record: record === null ? null : { log: record[0], seq: record[1], mask },
-      supersedes: supersedes.flatMap((each, i) => (i % 3 === 0 ? [...place(each, supersedes[i + 1]!), supersedes[i + 2]!] : [])),
-      sources: sources.flatMap((each, i) => (i % 2 === 0 ? place(each, sources[i + 1]!) : [])),
+      supersedes: supersedes.flatMap((each, i) => (i % 3 === 0 ? [...remapReference(each, supersedes[i + 1]!), supersedes[i + 2]!] : [])),
+      sources: sources.flatMap((each, i) => (i % 2 === 0 ? remapReference(each, sources[i + 1]!) : [])),
       fields: [...operation.fields.subarray(0, changes)],
       actions: [...operation.actions.subarray(0, changes)],
     };
-    const [start, stamp] = [to.at, log.stamp(sequence)];
+    const [start, stamp] = [writer.at, log.stamp(sequence)];
     const firstMention = (number: number): LogName | null => (number < named ? null : others[(named += 1) - 2]!.name);
-    writeHeader(to, parts, stamp, before, operation.payloadLength, firstMention);
-    chain = step(chain, to.bytes, start, to.at, log.payloadHash(sequence), primitives);
-    to.raw(log.payload(sequence));
+    writeHeader(writer, parts, stamp, before, operation.payloadLength, firstMention);
+    chain = extendChain(chain, writer.bytes, start, writer.at, log.payloadHash(sequence), primitives);
+    writer.raw(log.payload(sequence));
     if (log.stripped.has(sequence)) stripped.push(sequence - at);
     before = stamp;
   }
   const count = log.signed - at;
   const signature = primitives.sign(keys.secretKey, headStatement(first, count, chain, before.ms, before.count));
-  return { name, from: 0, count, stripped, bytes: to.taken(), signature };
+  return { name, from: 0, count, stripped, bytes: writer.toBytes(), signature };
 }

@@ -9,7 +9,7 @@
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
-import { firstOf, headStatement, type Log, type Segment, segmentOffsets, SIGNATURE_BYTES, step } from './log.ts';
+import { initialChain, headStatement, type Log, type Segment, segmentOffsets, SIGNATURE_BYTES, extendChain } from './log.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 
 export const FORK_BYTES_MAX = 4_194_304; // per proof; a branch between two signatures is far shorter
@@ -32,62 +32,62 @@ interface Branch {
 export function proveFork(log: Log, theirs: Segment, at: number, primitives: Crypto): Uint8Array | null {
   const ours = log.segment(at, 0);
   const before = log.chainBefore(at);
-  const other = branchOf(theirs, log.stamp(theirs.from - 1), at, primitives);
-  if (ours === null || other === null || !holds(log.first, log.name, before, at, other, primitives)) return null;
-  const own = branchOf(ours, log.stamp(at - 1), at, primitives)!;
-  const to = new ByteWriter();
-  to.raw(log.name.author);
-  to.whole(log.name.epoch);
-  to.whole(at);
-  to.raw(before);
-  writeBranch(to, own);
-  writeBranch(to, other);
-  return to.taken();
+  const other = segmentToBranch(theirs, log.stamp(theirs.from - 1), at, primitives);
+  if (ours === null || other === null || !isBranchSigned(log.first, log.name, before, at, other, primitives)) return null;
+  const own = segmentToBranch(ours, log.stamp(at - 1), at, primitives)!;
+  const writer = new ByteWriter();
+  writer.raw(log.name.author);
+  writer.varint(log.name.epoch);
+  writer.varint(at);
+  writer.raw(before);
+  writeBranch(writer, own);
+  writeBranch(writer, other);
+  return writer.toBytes();
 }
 
 /** Reads what a proof claims without verifying it, so that the caller can skip the signature checks for a known fork. */
 export function claimedFork(proof: Uint8Array): Fork {
-  const from = new ByteReader(proof);
-  return { name: { author: from.raw(AUTHOR_BYTES).slice(), epoch: from.whole() }, at: from.whole() };
+  const reader = new ByteReader(proof);
+  return { name: { author: reader.raw(AUTHOR_BYTES).slice(), epoch: reader.varint() }, at: reader.varint() };
 }
 
 /** Verifies a proof for the scope with this hash. Returns null if it is invalid. Never throws. */
 export function checkFork(proof: Uint8Array, scope: Uint8Array, primitives: Crypto): Fork | null {
   if (proof.length > FORK_BYTES_MAX) return null;
-  const from = new ByteReader(proof);
-  const author = from.raw(AUTHOR_BYTES).slice();
-  const epoch = from.whole();
-  const at = from.whole();
-  const before = from.raw(32);
-  if (from.bad || epoch > EPOCH_MAX || at > SEQUENCE_MAX) return null;
-  const branches = [readBranch(from), readBranch(from)] as const;
-  if (from.bad || from.at !== from.end || branches[0] === null || branches[1] === null) return null;
+  const reader = new ByteReader(proof);
+  const author = reader.raw(AUTHOR_BYTES).slice();
+  const epoch = reader.varint();
+  const at = reader.varint();
+  const before = reader.raw(32);
+  if (reader.failed || epoch > EPOCH_MAX || at > SEQUENCE_MAX) return null;
+  const branches = [readBranch(reader), readBranch(reader)] as const;
+  if (reader.failed || reader.at !== reader.end || branches[0] === null || branches[1] === null) return null;
   const [a, b] = branches;
   if (equalBytes(a.headers[0]!, b.headers[0]!) && equalBytes(a.hashes[0]!, b.hashes[0]!)) return null;
   const name = { author, epoch };
-  const first = firstOf(name, scope, primitives);
-  return holds(first, name, before, at, a, primitives) && holds(first, name, before, at, b, primitives) ? { name, at } : null;
+  const first = initialChain(name, scope, primitives);
+  return isBranchSigned(first, name, before, at, a, primitives) && isBranchSigned(first, name, before, at, b, primitives) ? { name, at } : null;
 }
 
 /**
  * Identifies each branch of a verified proof by the first four bytes of the chain after its first operation, as `Log.lowAt` does.
  */
-export function branchesOf(proof: Uint8Array, primitives: Crypto): readonly number[] {
-  const from = new ByteReader(proof, AUTHOR_BYTES);
-  from.whole(); // epoch
-  from.whole(); // sequence
-  const before = from.raw(32);
-  return [readBranch(from)!, readBranch(from)!].map(({ headers: [header], hashes: [hash] }) => {
-    const chain = step(before, header!, 0, header!.length, hash!, primitives);
+export function branchIds(proof: Uint8Array, primitives: Crypto): readonly number[] {
+  const reader = new ByteReader(proof, AUTHOR_BYTES);
+  reader.varint(); // epoch
+  reader.varint(); // sequence
+  const before = reader.raw(32);
+  return [readBranch(reader)!, readBranch(reader)!].map(({ headers: [header], hashes: [hash] }) => {
+    const chain = extendChain(before, header!, 0, header!.length, hash!, primitives);
     return new DataView(chain.buffer, chain.byteOffset).getInt32(0);
   });
 }
 
 /** Whether the author signed the end of this branch. */
-function holds(first: Uint8Array, name: LogName, before: Uint8Array, at: number, branch: Branch, primitives: Crypto): boolean {
+function isBranchSigned(first: Uint8Array, name: LogName, before: Uint8Array, at: number, branch: Branch, primitives: Crypto): boolean {
   let chain = before;
   for (const [i, header] of branch.headers.entries()) {
-    chain = step(chain, header, 0, header.length, branch.hashes[i]!, primitives);
+    chain = extendChain(chain, header, 0, header.length, branch.hashes[i]!, primitives);
   }
   const head = headStatement(first, at + branch.headers.length, chain, branch.ms, branch.count);
   return primitives.verify(name.author, head, branch.signature);
@@ -97,7 +97,7 @@ function holds(first: Uint8Array, name: LogName, before: Uint8Array, at: number,
  * Extracts a segment's headers and payload hashes from `at` on, or returns null if it is malformed. `stamp` is the timestamp
  * before the segment.
  */
-function branchOf(
+function segmentToBranch(
   segment: Segment,
   stamp: { readonly ms: number; readonly count: number },
   at: number,
@@ -111,7 +111,7 @@ function branchOf(
   const stripped = new Set(segment.stripped);
   let { ms, count } = stamp;
   for (let i = 0; i < segment.count; i++) {
-    operation.header(new ByteReader(segment.bytes, offsets[i]), ms, count, Infinity);
+    operation.readHeader(new ByteReader(segment.bytes, offsets[i]), ms, count, Infinity);
     ({ ms, count } = operation);
     if (segment.from + i < at) continue;
     headers.push(segment.bytes.slice(offsets[i], operation.payload));
@@ -121,29 +121,29 @@ function branchOf(
   return { headers, hashes, ms, count, signature: segment.signature };
 }
 
-function writeBranch(to: ByteWriter, { headers, hashes, ms, count, signature }: Branch): void {
-  to.whole(headers.length);
+function writeBranch(writer: ByteWriter, { headers, hashes, ms, count, signature }: Branch): void {
+  writer.varint(headers.length);
   for (const [i, header] of headers.entries()) {
-    to.whole(header.length);
-    to.raw(header);
-    to.raw(hashes[i]!);
+    writer.varint(header.length);
+    writer.raw(header);
+    writer.raw(hashes[i]!);
   }
-  to.whole(ms);
-  to.whole(count);
-  to.raw(signature);
+  writer.varint(ms);
+  writer.varint(count);
+  writer.raw(signature);
 }
 
-function readBranch(from: ByteReader): Branch | null {
-  const length = from.whole();
-  if (length === 0 || length * 33 > from.end - from.at) return null;
+function readBranch(reader: ByteReader): Branch | null {
+  const length = reader.varint();
+  if (length === 0 || length * 33 > reader.end - reader.at) return null;
   const headers: Uint8Array[] = [];
   const hashes: Uint8Array[] = [];
-  for (let i = 0; i < length && !from.bad; i++) {
-    headers.push(from.raw(from.whole()));
-    hashes.push(from.raw(32));
+  for (let i = 0; i < length && !reader.failed; i++) {
+    headers.push(reader.raw(reader.varint()));
+    hashes.push(reader.raw(32));
   }
-  const ms = from.whole();
-  const count = from.whole();
-  const signature = from.raw(SIGNATURE_BYTES);
-  return from.bad || count > 65_535 ? null : { headers, hashes, ms, count, signature };
+  const ms = reader.varint();
+  const count = reader.varint();
+  const signature = reader.raw(SIGNATURE_BYTES);
+  return reader.failed || count > 65_535 ? null : { headers, hashes, ms, count, signature };
 }

@@ -12,12 +12,12 @@ import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 
-export const SEALED_BYTES = 24; // an upper bound on the overhead per payload: a 16-byte tag and the key number
+export const ENCRYPTION_OVERHEAD_BYTES = 24; // an upper bound on the overhead per payload: a 16-byte tag and the key number
 const TAG_BYTES = 16;
-const NOTHING = new Uint8Array(0);
+const NO_BYTES = new Uint8Array(0);
 
 /** An operation's position and timestamp, from which its nonce is derived. */
-interface Place {
+interface OperationPosition {
   /** The log's initial chain value: a 32-byte hash of scope, author and epoch. */
   readonly first: Uint8Array;
   readonly sequence: number;
@@ -46,50 +46,50 @@ export class GroupKeys {
   }
 
   /** Adds a key. Returns true if it makes stored payloads readable. */
-  learn(number: number, key: Uint8Array): boolean {
+  addKey(number: number, key: Uint8Array): boolean {
     const known = this.#keys.has(number);
     this.#keys.set(number, key);
     return !known && this.used.has(number);
   }
 
-  seal(place: Place, values: Uint8Array): Uint8Array {
+  seal(position: OperationPosition, values: Uint8Array): Uint8Array {
     this.used.add(this.latest);
-    const box = this.#crypto.seal(this.#keys.get(this.latest)!, nonceOf(place), values);
+    const box = this.#crypto.seal(this.#keys.get(this.latest)!, operationNonce(position), values);
     return withWriter((to) => {
-      to.whole(this.latest);
+      to.varint(this.latest);
       to.raw(box);
-      return to.taken();
+      return to.toBytes();
     });
   }
 
   /** Decrypts a payload. Returns null if this host lacks the key or authentication fails. */
-  unseal(place: Place, payload: Uint8Array): Uint8Array | null {
+  unseal(position: OperationPosition, payload: Uint8Array): Uint8Array | null {
     const from = new ByteReader(payload);
-    const key = this.#keys.get(from.whole());
+    const key = this.#keys.get(from.varint());
     const box = from.rest();
-    return key === undefined ? null : this.#crypto.unseal(key, nonceOf(place), box, roomFor(box.length - TAG_BYTES));
+    return key === undefined ? null : this.#crypto.unseal(key, operationNonce(position), box, allocatePlaintext(box.length - TAG_BYTES));
   }
 }
 
-const ROOM_BYTES = 65_536;
-let room = new Uint8Array(0);
-let taken = 0;
+const SLAB_BYTES = 65_536;
+let slab = new Uint8Array(0);
+let slabUsed = 0;
 
 /**
  * Returns output space from a shared slab, or undefined for a large payload. Plaintext is short-lived, and allocating a buffer
  * for each would take as long as decrypting.
  */
-function roomFor(bytes: number): Uint8Array | undefined {
-  if (bytes < 0 || bytes > ROOM_BYTES / 8) return undefined;
-  if (taken + bytes > room.length) [room, taken] = [new Uint8Array(ROOM_BYTES), 0];
-  taken += bytes;
-  return room.subarray(taken - bytes, taken);
+function allocatePlaintext(bytes: number): Uint8Array | undefined {
+  if (bytes < 0 || bytes > SLAB_BYTES / 8) return undefined;
+  if (slabUsed + bytes > slab.length) [slab, slabUsed] = [new Uint8Array(SLAB_BYTES), 0];
+  slabUsed += bytes;
+  return slab.subarray(slabUsed - bytes, slabUsed);
 }
 
 const nonce = new Uint8Array(24); // reused for every encryption and decryption
 const nonceView = new DataView(nonce.buffer);
 
-function nonceOf({ first, sequence, ms, count }: Place): Uint8Array {
+function operationNonce({ first, sequence, ms, count }: OperationPosition): Uint8Array {
   for (let i = 0; i < 12; i++) nonce[i] = first[i]!;
   nonceView.setUint32(12, sequence);
   nonceView.setUint16(16, Math.floor(ms / 4_294_967_296));
@@ -110,8 +110,8 @@ export interface BoxedKey {
 export function readBoxed(text: string): BoxedKey | null {
   try {
     const { number, from, box } = JSON.parse(text) as Partial<BoxedKey>;
-    const whole = Number.isSafeInteger(number) && number! > 0 && typeof from === 'string' && typeof box === 'string';
-    return whole ? { number: number!, from, box } : null;
+    const isValid = Number.isSafeInteger(number) && number! > 0 && typeof from === 'string' && typeof box === 'string';
+    return isValid ? { number: number!, from, box } : null;
   } catch {
     return null;
   }
@@ -129,7 +129,7 @@ export class KeyBoxes {
   constructor(primitives: Crypto, { secretKey }: KeyPair) {
     this.#crypto = primitives;
     this.#secret = secretKey;
-    this.#own = primitives.agreementKeyPair(primitives.derive(secretKey, NOTHING, utf8('skein memory box 1'), 32));
+    this.#own = primitives.agreementKeyPair(primitives.derive(secretKey, NO_BYTES, utf8('skein memory box 1'), 32));
   }
 
   /** The public key with which others encrypt group keys for this host. */

@@ -62,7 +62,7 @@ export function syncHealth(peers: readonly PeerState[], now: Millis, interval: M
   const behind = peers.filter(
     (state) =>
       state.outcome === 'refused' ||
-      (state.onDemand === true ? state.outcome === 'unequal' : lagOf(state, now) > LATE_INTERVALS * interval),
+      (state.onDemand === true ? state.outcome === 'unequal' : replicationLag(state, now) > LATE_INTERVALS * interval),
   );
   const first = behind[0];
   if (first === undefined) return { status: 'healthy', reason: '' };
@@ -74,7 +74,7 @@ export function syncHealth(peers: readonly PeerState[], now: Millis, interval: M
 }
 
 export function syncMetrics(peers: readonly PeerState[], now: Millis): SyncMetrics {
-  const sum = (of: (state: PeerState) => number | undefined): number => peers.reduce((all, state) => all + (of(state) ?? 0), 0);
+  const sum = (select: (state: PeerState) => number | undefined): number => peers.reduce((all, state) => all + (select(state) ?? 0), 0);
   return {
     syncs: sum(({ syncs }) => syncs),
     failures: sum(({ failures }) => failures),
@@ -83,10 +83,10 @@ export function syncMetrics(peers: readonly PeerState[], now: Millis): SyncMetri
     receivedOperations: sum(({ received }) => received),
     sentBytes: sum(({ sentBytes }) => sentBytes),
     receivedBytes: sum(({ receivedBytes }) => receivedBytes),
-    replicationLagMs: peers.reduce((most, state) => Math.max(most, lagOf(state, now)), 0),
+    replicationLagMs: peers.reduce((most, state) => Math.max(most, replicationLag(state, now)), 0),
   };
 }
 
-function lagOf({ equalAt, since }: PeerState, now: Millis): Millis {
+function replicationLag({ equalAt, since }: PeerState, now: Millis): Millis {
   return now - Math.max(equalAt, since);
 }

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { concat, equalBytes, seededRandom, utf8 } from '../../../core/kernel/index.ts';
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
-import { dotOf } from './live-record.ts';
+import { makeDot } from './live-record.ts';
 import { ByteWriter } from './lanes.ts';
-import { answer, headCells, takeDelta, wholeDelta } from './reconcile.ts';
+import { answerRequest, headCells, applyDelta, wholeDelta } from './reconcile.ts';
 import type { Scope } from './scope.ts';
 import { SyncSession } from './session.ts';
 
@@ -27,7 +27,7 @@ function traffic(a: Scope, b: Scope): readonly Uint8Array[] {
   for (let next = flying.shift(); next !== undefined; next = flying.shift()) {
     said.push(next.bytes);
     const { to, bytes } = next;
-    flying = [...flying, ...sides[to]!.hear(bytes, NOW).send.map((each) => ({ to: 1 - to, bytes: each }))];
+    flying = [...flying, ...sides[to]!.receive(bytes, NOW).send.map((each) => ({ to: 1 - to, bytes: each }))];
   }
   return said;
 }
@@ -42,7 +42,7 @@ describe('a peer that means harm', () => {
     for (let i = 0; i < 4000; i++) {
       const bytes = said[random.below(said.length)]!.slice();
       for (let bent = random.below(4); bent > 0; bent--) bytes[random.below(bytes.length)] = random.below(256);
-      const heard = session.hear(random.chance(0.2) ? bytes.subarray(0, random.below(bytes.length)) : bytes, NOW);
+      const heard = session.receive(random.chance(0.2) ? bytes.subarray(0, random.below(bytes.length)) : bytes, NOW);
       expect(heard.send.reduce((sum, each) => sum + each.length, 0)).toBeLessThan(200_000);
       if (heard.broken === null) continue;
       broken += 1;
@@ -52,7 +52,7 @@ describe('a peer that means harm', () => {
     // What honest authors signed is there, and what was there has not changed.
     expect(victim.logs.length).toBeLessThanOrEqual(3);
     const again = emptyScope(crypto);
-    expect(takeDelta(again, before, NOW).refused).toEqual([]);
+    expect(applyDelta(again, before, NOW).refused).toEqual([]);
     expect(again.logs[0]!.length).toBe(victim.logs.find(({ low }) => low === again.logs[0]!.low)!.length);
   });
 
@@ -62,19 +62,19 @@ describe('a peer that means harm', () => {
     const heads = (start: number, cells: number): Uint8Array => {
       const to = new ByteWriter();
       to.byte(5);
-      to.whole(1);
-      to.whole(TERMS.name.length);
+      to.varint(1);
+      to.varint(TERMS.name.length);
       to.raw(utf8(TERMS.name));
-      to.whole(start);
+      to.varint(start);
       to.raw(new Uint8Array(cells * RIBLT_CELL_BYTES).fill(7));
-      return to.taken();
+      return to.toBytes();
     };
-    expect(session.hear(heads(0, 8000), NOW).broken).toBe(null);
-    expect(session.hear(heads(8000, 8000), NOW).broken).toContain('more log heads');
+    expect(session.receive(heads(0, 8000), NOW).broken).toBe(null);
+    expect(session.receive(heads(8000, 8000), NOW).broken).toContain('more log heads');
     const long = new ByteWriter();
-    for (const number of [1, 100_000]) long.whole(number);
-    const named = concat(Uint8Array.of(5), long.taken(), new Uint8Array(100_000).fill(65));
-    expect(session.hear(named, NOW).send).toHaveLength(1); // `unnamed`, and nothing is kept
+    for (const number of [1, 100_000]) long.varint(number);
+    const named = concat(Uint8Array.of(5), long.toBytes(), new Uint8Array(100_000).fill(65));
+    expect(session.receive(named, NOW).send).toHaveLength(1); // `unnamed`, and nothing is kept
   });
 
   it('cannot hold a host up with more signatures at once than an honest one sends', () => {
@@ -88,7 +88,7 @@ describe('a peer that means harm', () => {
     const honest = traffic(many, victim).filter(([type]) => type === 8);
     expect([honest.length > 5, victim.logs.length]).toEqual([true, 100]);
     const head = concat(Uint8Array.of(8, 1, TERMS.name.length), utf8(TERMS.name), Uint8Array.of(1));
-    const heard = new SyncSession(() => emptyScope(crypto)).hear(concat(head, wholeDelta(many)), NOW);
+    const heard = new SyncSession(() => emptyScope(crypto)).receive(concat(head, wholeDelta(many)), NOW);
     expect(heard).toMatchObject({ broken: 'the operations from the peer are malformed', changed: [] });
   });
 
@@ -98,16 +98,16 @@ describe('a peer that means harm', () => {
     const once = new ByteWriter();
     for (let i = 0; i < 4; i++) once.byte((log!.low >>> (24 - i * 8)) & 255);
     for (let i = 0; i < 4; i++) once.byte((log!.high >>> (24 - i * 8)) & 255);
-    once.whole(0);
+    once.varint(0);
     const asked = (times: number): Uint8Array => {
       const to = new ByteWriter();
       to.byte(0);
-      to.whole(times);
-      for (let i = 0; i < times; i++) to.raw(once.taken());
-      to.whole(0);
-      return to.taken();
+      to.varint(times);
+      for (let i = 0; i < times; i++) to.raw(once.toBytes());
+      to.varint(0);
+      return to.toBytes();
     };
-    const [one, many] = [answer(scope, asked(1)), answer(scope, asked(5000))];
+    const [one, many] = [answerRequest(scope, asked(1)), answerRequest(scope, asked(5000))];
     expect(one.ok && many.ok && many.delta.length).toBe(one.ok && one.delta.length);
   });
 
@@ -116,13 +116,13 @@ describe('a peer that means harm', () => {
     const writer = writerOf(attacker, keysOf(crypto, 1), 0);
     for (let i = 0; i < 60; i++) {
       const sources = Array.from({ length: 250 }, (_, n) =>
-        dotOf(attacker.ensure({ author: keysOf(crypto, 5).publicKey, epoch: i * 250 + n }).index, 0),
+        makeDot(attacker.ensure({ author: keysOf(crypto, 5).publicKey, epoch: i * 250 + n }).index, 0),
       );
       writer.create([{ field: 'text', set: 'x' }], NOW + i, sources);
       writer.sign();
     }
     const victim = emptyScope(crypto, TERMS, { quota: { operations: 1e6, bytes: 10_000_000 } });
-    const taken = takeDelta(victim, wholeDelta(attacker), NOW + 1000);
+    const taken = applyDelta(victim, wholeDelta(attacker), NOW + 1000);
     expect(taken.refused[0]).toMatchObject({ reason: 'quota' });
     expect(attacker.logs.length).toBeGreaterThan(15_000);
     expect(victim.logs.length).toBeLessThan(5000);

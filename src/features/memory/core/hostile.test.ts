@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { concat, equalBytes, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
-import { answersOf, changesOf, ENGRAM_FIELDS } from './engram.ts';
+import { liveAnswers, draftToChanges, ENTRY_FIELDS } from './engram.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { Log } from './log.ts';
 import { KINDS, OperationReader, writeHeader } from './operation.ts';
-import { takeDelta, wholeDelta } from './reconcile.ts';
+import { applyDelta, wholeDelta } from './reconcile.ts';
 import { openScope, type Scope } from './scope.ts';
 import { writeValue } from './value.ts';
 
@@ -26,7 +26,7 @@ function anything(random: Random, scope: Scope, n: number, length: number): Log 
     const fields = Array.from({ length: changes }, () => random.below(32));
     const actions = fields.map(() => random.below(5));
     for (const action of actions) if (action !== 4) writeValue(values, [null, 'x', random.below(3), [true]][random.below(4)]!);
-    const payload = values.taken();
+    const payload = values.toBytes();
     // A log is a number that was given, or the next one, which is named on the spot.
     let next = named;
     const reference = (): number => {
@@ -50,7 +50,7 @@ function anything(random: Random, scope: Scope, n: number, length: number): Log 
       named += 1;
       return { author: others[number]!, epoch: random.below(2) };
     });
-    log.write(concat(to.taken(), payload), to.at, stamp);
+    log.write(concat(to.toBytes(), payload), to.at, stamp);
     ({ ms, count } = stamp);
   }
   log.sign(keys);
@@ -73,7 +73,7 @@ describe('what a member signs', () => {
         const scope = emptyScope(crypto);
         for (const each of order) if (!scope.take(segments[each]!, NOW + 1000).ok) refused += 1;
         for (const log of scope.logs) {
-          for (let sequence = 0; sequence < log.length; sequence++) scope.read(scope.localOf({ ...log.name, sequence })!);
+          for (let sequence = 0; sequence < log.length; sequence++) scope.read(scope.toLocalDot({ ...log.name, sequence })!);
         }
         return scope;
       });
@@ -87,7 +87,7 @@ describe('what a member signs', () => {
       }
       // What is forwarded is the same again, with what was erased stripped.
       const again = emptyScope(crypto);
-      takeDelta(again, wholeDelta(first), NOW + 1000);
+      applyDelta(again, wholeDelta(first), NOW + 1000);
       expect(equalBytes(stateBytes(again), stateBytes(first)), `seed ${seed}`).toBe(true);
       // And an honest member can go on writing to it.
       const writer = writerOf(first, keysOf(crypto, 7), 0);
@@ -98,15 +98,15 @@ describe('what a member signs', () => {
 
   it('is said by a name that anybody can be told, or by its key', () => {
     const crypto = cheapCrypto();
-    const opened = openScope({ name: 'universal', fields: ENGRAM_FIELDS }, { ...emptyScope(crypto).options });
+    const opened = openScope({ name: 'universal', fields: ENTRY_FIELDS }, { ...emptyScope(crypto).options });
     if (!opened.ok) throw new Error(opened.message);
     const { scope } = opened;
     const writer = writerOf(scope, keysOf(crypto, 1), 0);
     const authorOf = (author: string): string => {
-      const written = writer.create(changesOf({ text: 'x', author })[0]!, NOW);
+      const written = writer.create(draftToChanges({ text: 'x', author })[0]!, NOW);
       if (!written.ok) throw new Error(written.message);
       const reading = { speaker: (_: Uint8Array, named: string) => named, ceiling: () => 1000, certified: () => false };
-      return answersOf(scope, scope.read(written.record)!, reading)[0]!.author;
+      return liveAnswers(scope, scope.read(written.record)!, reading)[0]!.author;
     };
     expect(authorOf('agent:a/ann')).toBe('agent:a/ann');
     for (const author of ['', 'x'.repeat(257)]) expect(authorOf(author)).toMatch(/^key\/[0-9a-f]{16}$/);
@@ -122,7 +122,7 @@ describe('what a member signs', () => {
       const bytes = log.bytes.slice(log.starts[i % 40], log.starts[(i % 40) + 1]);
       for (let bent = 0; bent <= i % 3; bent++) bytes[random.below(bytes.length)] = random.below(256);
       const from = new ByteReader(bytes);
-      if (operation.header(from, NOW, 3, 2) && operation.walk(from)) read += 1;
+      if (operation.readHeader(from, NOW, 3, 2) && operation.skipPayload(from)) read += 1;
       expect(from.at).toBeLessThanOrEqual(bytes.length);
     }
     expect(read).toBeGreaterThan(50);

@@ -3,41 +3,41 @@
  * file is kept in the `imported` field.
  */
 import { memory } from '../../../core/contracts/index.ts';
-import { answerOf, type Engrams } from './engrams.ts';
-import { type Handling, type Heard, no, on, type Part } from './part.ts';
-import type { Scopes } from './scopes.ts';
+import { toWriteAnswer, type EntryRequests } from './engrams.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart } from './part.ts';
+import type { ScopeRegistry } from './scopes.ts';
 import type { Change } from './writer.ts';
 
-export class Imports implements Part {
+export class Imports implements MemoryPart {
   readonly name = 'import';
-  readonly #scopes: Scopes;
-  readonly #engrams: Engrams;
+  readonly #scopes: ScopeRegistry;
+  readonly #entries: EntryRequests;
 
-  constructor(scopes: Scopes, engrams: Engrams) {
+  constructor(scopes: ScopeRegistry, entries: EntryRequests) {
     this.#scopes = scopes;
-    this.#engrams = engrams;
+    this.#entries = entries;
   }
 
-  get handles(): readonly Handling[] {
+  get handles(): readonly MessageHandler[] {
     return [
-      on(memory.ImportIntent, (entry, heard) => {
+      on(memory.ImportIntent, (entry, incoming) => {
         // A policy that forbids learning must forbid importing too.
-        const learning = { ...heard, envelope: { ...heard.envelope, type: memory.LearnIntent.type } };
-        return entry.into === undefined ? this.#create(entry, learning) : this.#link(entry.into, entry, learning);
+        const asLearnRequest = { ...incoming, envelope: { ...incoming.envelope, type: memory.LearnIntent.type } };
+        return entry.into === undefined ? this.#create(entry, asLearnRequest) : this.#link(entry.into, entry, asLearnRequest);
       }),
     ];
   }
 
-  #create(entry: memory.ImportRequest, heard: Heard): memory.MemoryAnswer {
-    const { key, at = null, author = null, scope = 'agent', type = 'semantic', archived, succeeded, failed, ...said } = entry;
-    const answer = this.#engrams.learn(heard, scope, { ...said, type, imported: [key, at, author] });
+  #create(entry: memory.ImportRequest, incoming: MessageTurn): memory.MemoryAnswer {
+    const { key, at = null, author = null, scope = 'agent', type = 'semantic', archived, succeeded, failed, ...content } = entry;
+    const answer = this.#entries.learn(incoming, scope, { ...content, type, imported: [key, at, author] });
     if (!answer.ok) return answer;
-    const into = this.#scopes.use(answer.scope!, heard.out);
+    const into = this.#scopes.getForWrite(answer.scope!, incoming.out);
     const counts = Object.entries({ succeeded, failed }).flatMap(([field, count = 0]): Change[] =>
       count === 0 ? [] : [{ field, count }],
     );
-    if (counts.length > 0) into.change(answer.id!, counts, heard.now);
-    if (archived === true) into.archive(answer.id!, true, heard.now);
+    if (counts.length > 0) into.change(answer.id!, counts, incoming.now);
+    if (archived === true) into.archive(answer.id!, true, incoming.now);
     return answer;
   }
 
@@ -45,15 +45,15 @@ export class Imports implements Part {
    * Adds an imported entry's references. This is a second pass, because an entry can refer to a later one, whose id is not known
    * until it is stored.
    */
-  #link(id: string, { key, links = [], sources = [], origin }: memory.ImportRequest, heard: Heard): memory.MemoryAnswer {
-    const { speaker, now, out } = heard;
-    const known = this.#engrams.readable(id, speaker);
-    if (known?.imported?.key !== key || known.author !== speaker.name)
-      return no('not-found', `there is no memory ${id} that ${speaker.name} imported`);
-    const denied = this.#engrams.rights.refusal(heard, known.scope);
+  #link(id: string, { key, links = [], sources = [], origin }: memory.ImportRequest, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, now, out } = incoming;
+    const known = this.#entries.readIfAllowed(id, requester);
+    if (known?.imported?.key !== key || known.author !== requester.name)
+      return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} imported`);
+    const denied = this.#entries.rights.refusal(incoming, known.scope);
     if (denied !== null) return denied;
-    const scope = this.#scopes.use(known.scope, out);
-    const draft = { author: speaker.name, links, sources, ...(origin === undefined ? {} : { origin }) };
-    return answerOf(scope, scope.update(id, draft, now));
+    const scope = this.#scopes.getForWrite(known.scope, out);
+    const draft = { author: requester.name, links, sources, ...(origin === undefined ? {} : { origin }) };
+    return toWriteAnswer(scope, scope.update(id, draft, now));
   }
 }

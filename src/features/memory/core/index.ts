@@ -2,9 +2,9 @@
  * The entry point of the memory feature's deterministic core: the `memory` actor, which keeps agents' memories in signed logs
  * that converge on every replica.
  */
-export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryRoom } from './room.ts';
+export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryActor } from './room.ts';
 export {
-  ALONE,
+  DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
   isUserInstance,
   isUserScope,
@@ -13,31 +13,31 @@ export {
   userScope,
   scopeOfUserHash,
   type ScopeSettings,
-  speakerOf,
-  wholeName,
-  wholeOf,
+  parseRequester,
+  resolveScopeName,
+  baseScopeName,
 } from './access.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
-export { type Dot, type Held, type OpenedScope, openScope, Scope, type ScopeOptions, type Taken } from './scope.ts';
-export { type Change, type OpenedWriter, openWriter, ScopeWriter, type Written } from './writer.ts';
+export { type Dot, type HeldOperations, type OpenedScope, openScope, Scope, type ScopeOptions, type TakeResult } from './scope.ts';
+export { type Change, type OpenedWriter, openWriter, ScopeWriter, type WriteResult } from './writer.ts';
 export { type FieldKind, type FieldTerms, type ScopeTerms } from './terms.ts';
 export { type CustomFold, type FieldView, type LiveItem, type RecordView, SIBLINGS_MAX } from './view.ts';
 export type { LocalDot } from './live-record.ts';
 export type { LogName } from './operation.ts';
 export type { Value } from './value.ts';
-export { type Heard, type SyncResult, SyncSession } from './session.ts';
+export { type SessionOutput, type SyncResult, SyncSession } from './session.ts';
 export { type LoadedLogs, type PutLog, ScopeLogs } from './durable.ts';
 export {
-  type Answer,
-  answer,
-  askAgain,
-  type Compared,
+  type SyncReply,
+  answerRequest,
+  requestWholeLogs,
+  type HeadComparison,
   compareHeads,
   DELTA_BYTES_MAX,
-  type DeltaTaken,
+  type DeltaResult,
   frontier,
   headCells,
-  takeDelta,
+  applyDelta,
   wholeDelta,
 } from './reconcile.ts';
 export {
@@ -53,16 +53,16 @@ export { YJS } from './engram.ts';
 export { CONFLICT_ACTIVITY, isMergedFact } from './disputes.ts';
 export { type ConflictRules, rulesProblem } from './conflicts.ts';
 export { DISCOVER_ACTIVITY } from './federations.ts';
-export { REGISTER_ACTIVITY, type RegisterRequest } from './part.ts';
-export type { Standing } from './consensus/agreements.ts';
-export { type Group, makeGroup, memberIndex, questionOf, REPLACES } from './consensus/group.ts';
+export { COORDINATION_ACTIVITY, type CoordinationRequest } from './part.ts';
+export type { ProposalStatus } from './consensus/agreements.ts';
+export { type Group, makeGroup, memberIndex, questionKey, REPLACES } from './consensus/group.ts';
 export { byzantineQuorum } from './consensus/pbft.ts';
 export { type Offer, offerKey } from './shares.ts';
 export type { FederationView } from './federations.ts';
 export { GroupKeys, KeyBoxes } from './group-keys.ts';
 export type { Transfer } from './snapshot-transfers.ts';
-export type { Trouble } from './replicas.ts';
-export { recordsOf } from './scopes.ts';
+export type { ReplicaProblem } from './replicas.ts';
+export { scopeRecordFilter } from './scopes.ts';
 export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './health.ts';
 export { RECORD_VERSION, SUMMARY_TABLE } from './cold-summary.ts';
 export { LoadIntent } from './lazy-load.ts';

@@ -1,6 +1,6 @@
 /**
  * A byte writer and reader for the memory's binary formats. Unsigned integers are canonical LEB128 varints: seven bits per byte,
- * least significant first, without a redundant last byte. The reader never throws. At the first error it sets `bad`, moves to the
+ * least significant first, without a redundant last byte. The reader never throws. At the first error it sets `failed`, moves to the
  * end, and returns zeros from then on.
  */
 export class ByteWriter {
@@ -20,7 +20,7 @@ export class ByteWriter {
   }
 
   /** Writes a varint from 0 to 2^53 - 1. */
-  whole(value: number): void {
+  varint(value: number): void {
     this.reserve(8);
     let rest = value;
     for (; rest > 0x7fff_ffff; rest = Math.floor(rest / 128)) this.bytes[this.at++] = (rest % 128) | 128;
@@ -35,12 +35,12 @@ export class ByteWriter {
   }
 
   /** Returns a copy of the bytes written. */
-  taken(): Uint8Array {
+  toBytes(): Uint8Array {
     return this.bytes.slice(0, this.at);
   }
 }
 
-const KEPT_BYTES_MAX = 1_048_576;
+const POOLED_BYTES_MAX = 1_048_576;
 const writers: ByteWriter[] = [];
 
 /**
@@ -50,7 +50,7 @@ export function withWriter<T>(write: (to: ByteWriter) => T): T {
   const to = writers.pop() ?? new ByteWriter();
   to.at = 0;
   const result = write(to);
-  if (to.bytes.length <= KEPT_BYTES_MAX) writers.push(to);
+  if (to.bytes.length <= POOLED_BYTES_MAX) writers.push(to);
   return result;
 }
 
@@ -58,7 +58,7 @@ export class ByteReader {
   bytes: Uint8Array;
   at: number;
   end: number;
-  bad = false;
+  failed = false;
 
   constructor(bytes: Uint8Array, at = 0, end: number = bytes.length) {
     this.bytes = bytes;
@@ -67,33 +67,33 @@ export class ByteReader {
   }
 
   /** Marks the input as malformed and skips the rest of it. */
-  refuse(): 0 {
-    this.bad = true;
+  fail(): 0 {
+    this.failed = true;
     this.at = this.end;
     return 0;
   }
 
   byte(): number {
-    return this.at < this.end ? this.bytes[this.at++]! : this.refuse();
+    return this.at < this.end ? this.bytes[this.at++]! : this.fail();
   }
 
   /** Reads a varint of at most eight bytes (the largest scale is 2^49). */
-  whole(): number {
+  varint(): number {
     const first = this.byte();
     if (first < 128) return first;
     let value = first & 127;
     for (let scale = 128; scale <= 562_949_953_421_312; scale *= 128) {
       const byte = this.byte();
       value += (byte & 127) * scale;
-      if (byte < 128) return byte === 0 || value > Number.MAX_SAFE_INTEGER ? this.refuse() : value;
+      if (byte < 128) return byte === 0 || value > Number.MAX_SAFE_INTEGER ? this.fail() : value;
     }
-    return this.refuse();
+    return this.fail();
   }
 
   /** Reads `count` bytes, as a view of the input. */
   raw(count: number): Uint8Array {
     if (count > this.end - this.at) {
-      this.refuse();
+      this.fail();
       return this.bytes.subarray(0, 0);
     }
     this.at += count;
@@ -105,7 +105,7 @@ export class ByteReader {
   }
 
   skip(count: number): void {
-    if (count > this.end - this.at) this.refuse();
+    if (count > this.end - this.at) this.fail();
     else this.at += count;
   }
 }

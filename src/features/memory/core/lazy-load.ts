@@ -4,8 +4,8 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
-import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
-import type { Scopes } from './scopes.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import type { ScopeRegistry } from './scopes.ts';
 
 export interface LoadRequest {
   /** The id of a memory whose record is damaged. Without it, every scope is loaded, verified and compacted if that is due. */
@@ -18,27 +18,27 @@ export const LoadIntent: Contract<LoadRequest> = defineContract(
   Type.Object({ damaged: Type.Optional(Type.String({ maxLength: 1024 })) }, { additionalProperties: false }),
 );
 
-export class Loading implements Part {
+export class ScopeLoader implements MemoryPart {
   readonly name = 'load';
-  readonly handles: readonly Handling[] = [on(LoadIntent, (request, heard) => this.#load(request, heard))];
-  readonly #scopes: Scopes;
+  readonly handles: readonly MessageHandler[] = [on(LoadIntent, (request, incoming) => this.#load(request, incoming))];
+  readonly #scopes: ScopeRegistry;
   readonly #compact: (scope: string, turn: Turn) => void;
 
-  constructor(scopes: Scopes, compact: (scope: string, turn: Turn) => void) {
+  constructor(scopes: ScopeRegistry, compact: (scope: string, turn: Turn) => void) {
     this.#scopes = scopes;
     this.#compact = compact;
   }
 
-  #load({ damaged }: LoadRequest, heard: Heard): memory.MemoryAnswer {
-    const { speaker, out } = heard;
-    if (!speaker.operator) return no('denied', `${speaker.name} may not load scopes: only an operator may`);
+  #load({ damaged }: LoadRequest, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, out } = incoming;
+    if (!requester.operator) return errorAnswer('denied', `${requester.name} may not load scopes: only an operator may`);
     if (damaged === undefined) {
-      for (const name of this.#scopes.names()) if (this.#scopes.get(name) !== null) this.#compact(name, heard);
+      for (const name of this.#scopes.names()) if (this.#scopes.get(name) !== null) this.#compact(name, incoming);
       return { ok: true };
     }
-    const scope = this.#scopes.of(damaged);
-    if (scope === null) return no('not-found', `no log on this host holds the memory ${damaged}`);
-    this.#scopes.use(scope.name, out).touch(damaged);
+    const scope = this.#scopes.findByEntryId(damaged);
+    if (scope === null) return errorAnswer('not-found', `no log on this host holds the memory ${damaged}`);
+    this.#scopes.getForWrite(scope.name, out).invalidate(damaged);
     return { ok: true };
   }
 }

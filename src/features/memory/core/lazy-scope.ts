@@ -6,16 +6,16 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type KeyedValue, type RecordSource } from '../../../core/ports/index.ts';
 import { byKey } from './cold-source.ts';
-import { type ScopeSummary, SUMMARY_TABLE, withLogs } from './cold-summary.ts';
+import { type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './cold-summary.ts';
 import type { PutLog } from './durable.ts';
-import type { EngramScope, Refreshed } from './engram-scope.ts';
+import type { EntryScope, EntryChanges } from './engram-scope.ts';
 
 export class LazyScope {
   summary: ScopeSummary;
   /** The stored recovery mark, which says which entries had not been derived when the host stopped. */
   readonly mark: Json | undefined;
   readonly #stored: RecordSource;
-  #tail: { readonly scope: EngramScope; readonly before: ScopeSummary } | null = null;
+  #tail: { readonly scope: EntryScope; readonly before: ScopeSummary } | null = null;
   /** Ids of the logs that tails have written or found already in use. */
   readonly #tags: Set<string> = new Set();
   /** Log records that may not be committed yet, each with the operation count of the summary in the same transaction. */
@@ -31,10 +31,10 @@ export class LazyScope {
    * Returns the tail, creating it if needed. `make` returns an empty replica of the scope, and is given the number of logs that
    * earlier tails used.
    */
-  tail(make: (logs: number) => EngramScope): EngramScope {
+  tail(make: (logs: number) => EntryScope): EntryScope {
     if (this.#tail !== null) return this.#tail.scope;
     const scope = make(this.#tags.size);
-    scope.claims = ({ tag }) => {
+    scope.mayStartLog = ({ tag }) => {
       if (this.#tags.has(tag)) return false;
       this.#tags.add(tag);
       return this.#stored.scan('log', { prefix: `${scope.logs.prefix}${tag}/`, limit: 1 }).length === 0;
@@ -44,10 +44,10 @@ export class LazyScope {
   }
 
   /** Signs, derives and stores what was appended since the last call. The caller stores `summary` in the same transaction. */
-  flush(own: string, put: PutLog): Refreshed & { readonly scope: EngramScope } {
+  flush(own: string, put: PutLog): EntryChanges & { readonly scope: EntryScope } {
     const { scope, before } = this.#tail!;
     scope.sign();
-    this.summary = withLogs(this.summary, scope.scope.changed, own, before);
+    this.summary = summaryWithLogs(this.summary, scope.scope.changed, own, before);
     const { operations } = this.summary;
     const refreshed = scope.refresh();
     scope.logs.save((key, value) => {

@@ -6,17 +6,17 @@
 /** An operation's id on this replica, as one number: the log's index in the scope, times 2^32, plus the sequence number. */
 export type LocalDot = number;
 
-export const DOT_LOG = 4_294_967_296;
+export const DOTS_PER_LOG = 4_294_967_296;
 
-export function dotOf(log: number, sequence: number): LocalDot {
-  return log * DOT_LOG + sequence;
+export function makeDot(log: number, sequence: number): LocalDot {
+  return log * DOTS_PER_LOG + sequence;
 }
 
-const NOTHING: number[] = []; // shared by all empty records, so never mutated
+const NO_ITEMS: number[] = []; // shared by all empty records, so never mutated
 
 /** A record's live items, as two numbers per operation: its dot and the bit mask of its live items. */
 export class LiveRecord {
-  live: number[] = NOTHING;
+  live: number[] = NO_ITEMS;
   /** Items that were superseded before their operation arrived, as masks by dot. */
   early: Map<LocalDot, number> | null = null;
   /** Operations without live items that supersede others. They are listed so that an erasure can find what they superseded. */

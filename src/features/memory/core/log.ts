@@ -23,7 +23,7 @@ const MARK_BYTES = 16_384; // the approximate spacing of retained signatures, an
 const REFERENCES_MAX = 65_536; // other logs that one log may refer to
 
 /** A signed head, at which a segment may end. It covers the first `length` operations, which hash to `chain`. */
-export interface Mark {
+export interface SignedHead {
   readonly length: number;
   readonly chain: Uint8Array;
   readonly signature: Uint8Array;
@@ -44,7 +44,7 @@ export interface Segment {
 }
 
 /** The operations that a compaction keeps: their sequence numbers, and the masks of their live items. */
-export interface Rows {
+export interface KeptRows {
   readonly kept: Uint32Array;
   readonly masks: Uint32Array;
   /** Kept operations whose payloads are dropped, because they have no live items. */
@@ -70,7 +70,7 @@ export interface Usage {
   invented: number;
 }
 
-export function use(usage: Usage, operations: number, bytes: number): void {
+export function addUsage(usage: Usage, operations: number, bytes: number): void {
   usage.operations += operations;
   usage.bytes += bytes;
 }
@@ -92,7 +92,7 @@ export class Log implements FoldedLog {
   /** How many other logs the compacted operations referred to. Later operations introduce any further ones themselves. */
   keptNames = 0;
   /** All replicas agree on this many operations. A fork found later freezes the log no earlier than here. */
-  settled = 0;
+  agreedLength = 0;
   /** How many operations have been folded (applied) into the scope's state. */
   folded = 0;
   /** The first sequence number for which the author signed two versions, or null. Operations from there on are ignored. */
@@ -101,7 +101,7 @@ export class Log implements FoldedLog {
   limit: number = Infinity;
   /** The chain value after the last operation. It is updated in place. */
   chain: Uint8Array;
-  bytes: Uint8Array = NOTHING;
+  bytes: Uint8Array = NO_BYTES;
   /** By row, the offset of each operation in `bytes`, followed by the end of the last one. */
   starts: Uint32Array = new Uint32Array(9);
   /**
@@ -117,7 +117,7 @@ export class Log implements FoldedLog {
   readonly stripped: Set<number> = new Set();
   /** Sequence numbers that an authorized erase operation targets, whether or not they have arrived. */
   readonly erasing: Set<number> = new Set();
-  readonly marks: Mark[] = [];
+  readonly marks: SignedHead[] = [];
   /** Records by the sequence number that created them, from `base` up to `folded`. `early` has the older and the future ones. */
   records: (KeptRecord | null)[] = [];
   early: Map<number, KeptRecord> = new Map();
@@ -149,8 +149,8 @@ export class Log implements FoldedLog {
     this.name = name;
     this.index = index;
     this.#crypto = primitives;
-    this.first = firstOf(name, scope, primitives);
-    this.tag = tagOf(this.first);
+    this.first = initialChain(name, scope, primitives);
+    this.tag = logTag(this.first);
     this.chain = this.first.slice();
     const view = new DataView(this.first.buffer, this.first.byteOffset);
     this.low = view.getInt32(0);
@@ -201,17 +201,17 @@ export class Log implements FoldedLog {
     return this.highs[this.row(sequence)]!;
   }
 
-  startOf(sequence: number): number {
+  startOffset(sequence: number): number {
     return this.starts[this.row(sequence)]!;
   }
 
-  endOf(sequence: number): number {
+  endOffset(sequence: number): number {
     return this.starts[this.row(sequence) + 1]!;
   }
 
   /** Reads the header of an operation that is in the log. */
   read(sequence: number, into: OperationReader): void {
-    const from = ownReader;
+    const from = storedReader;
     const row = this.row(sequence);
     from.bytes = this.bytes;
     from.at = this.starts[row]!;
@@ -219,13 +219,13 @@ export class Log implements FoldedLog {
     // A header's timestamp is relative to the previous operation. In the compacted prefix the decoded value is meaningless, so
     // use `stamp`.
     const first = sequence === 0 || row < this.kept.length;
-    const whole = into.header(
+    const isValid = into.readHeader(
       from,
       first ? 0 : this.ms[row - 1]!,
       first ? (sequence === 0 ? 0 : -1) : this.counts[row - 1]!,
       Infinity,
     );
-    assert(whole, `operation ${sequence} of a log is stored but unreadable`);
+    assert(isValid, `operation ${sequence} of a log is stored but unreadable`);
   }
 
   /**
@@ -233,7 +233,7 @@ export class Log implements FoldedLog {
    * cannot be decrypted or are malformed.
    */
   values(sequence: number, operation: OperationReader, into: ByteReader): boolean {
-    const end = this.endOf(sequence);
+    const end = this.endOffset(sequence);
     into.bytes = this.bytes;
     into.at = operation.payload;
     into.end = end;
@@ -245,10 +245,10 @@ export class Log implements FoldedLog {
     into.at = 0;
     into.end = bytes.length;
     // Only the ciphertext was verified on arrival, so the plaintext must be validated here.
-    const whole = operation.walkValues(into);
+    const isValid = operation.skipValues(into);
     into.at = 0;
-    into.bad = false;
-    return whole;
+    into.failed = false;
+    return isValid;
   }
 
   /** Appends a local operation whose payload starts at offset `payload`. It cannot be sent until it is signed. */
@@ -257,16 +257,16 @@ export class Log implements FoldedLog {
     assert(length < SEQUENCE_MAX, 'the log is full: start a new epoch');
     this.#reserve(1, operation.length);
     this.bytes.set(operation, this.end);
-    const hash = this.#crypto.hash(operation.subarray(payload), spare);
-    this.chain = step(this.chain, operation, 0, payload, hash, this.#crypto, this.chain);
-    this.#keep(length, this.end + operation.length, stamp.ms, stamp.count, this.chain);
+    const hash = this.#crypto.hash(operation.subarray(payload), hashBuffer);
+    this.chain = extendChain(this.chain, operation, 0, payload, hash, this.#crypto, this.chain);
+    this.#storeRow(length, this.end + operation.length, stamp.ms, stamp.count, this.chain);
     this.length += 1;
   }
 
   /** Signs all operations written so far. */
   sign(keys: KeyPair): void {
     if (this.signed === this.length) return;
-    this.#mark(this.#crypto.sign(keys.secretKey, this.#statement(this.length, this.chain)));
+    this.#addSignature(this.#crypto.sign(keys.secretKey, this.#statement(this.length, this.chain)));
   }
 
   /**
@@ -279,7 +279,7 @@ export class Log implements FoldedLog {
     const start = this.end;
     if (this.length + count > SEQUENCE_MAX || start + segment.bytes.length > 0xffff_ffff) return { refused: 'full' };
     this.#reserve(count, segment.bytes.length);
-    const at = skip === 0 ? 0 : this.#skipped(segment, skip);
+    const at = skip === 0 ? 0 : this.#offsetAfter(segment, skip);
     this.bytes.set(segment.bytes.subarray(at), start);
     const from = new ByteReader(this.bytes, start, start + segment.bytes.length - at);
     let chain: Uint8Array = this.chain.slice();
@@ -291,7 +291,7 @@ export class Log implements FoldedLog {
     const erases: number[] = [];
     for (let i = 0; i < count; i++) {
       const sequence = this.length + i;
-      if (!operation.header(from, ms, ticks, this.logs.length + names.length)) return { refused: 'bytes' };
+      if (!operation.readHeader(from, ms, ticks, this.logs.length + names.length)) return { refused: 'bytes' };
       for (const name of operation.names) names.push(name);
       if (KINDS[operation.kind] === 'erase') erases.push(sequence);
       // An encrypted scope rejects plaintext payloads from any author, and an unencrypted scope rejects encrypted ones.
@@ -301,15 +301,15 @@ export class Log implements FoldedLog {
         stripped.push(sequence);
         nextStripped += 1;
         hash = from.raw(32);
-        if (from.bad) return { refused: 'bytes' };
+        if (from.failed) return { refused: 'bytes' };
       } else {
-        if (!operation.walk(from)) return { refused: 'bytes' };
+        if (!operation.skipPayload(from)) return { refused: 'bytes' };
         if (operation.sealed) this.keys!.used.add(operation.key);
-        hash = this.#crypto.hash(this.bytes.subarray(operation.payload, from.at), spare);
+        hash = this.#crypto.hash(this.bytes.subarray(operation.payload, from.at), hashBuffer);
       }
-      chain = step(chain, this.bytes, operation.start, operation.payload, hash, this.#crypto, chain);
+      chain = extendChain(chain, this.bytes, operation.start, operation.payload, hash, this.#crypto, chain);
       ({ ms, count: ticks } = operation);
-      this.#keep(sequence, from.at, ms, ticks, chain);
+      this.#storeRow(sequence, from.at, ms, ticks, chain);
     }
     if (from.at !== from.end || this.logs.length + names.length > REFERENCES_MAX) return { refused: 'bytes' };
     const length = this.length + count;
@@ -319,7 +319,7 @@ export class Log implements FoldedLog {
     this.length = length;
     this.chain = chain;
     for (const each of stripped) this.stripped.add(each);
-    this.#mark(segment.signature.slice());
+    this.#addSignature(segment.signature.slice());
     return { names, erases };
   }
 
@@ -345,10 +345,10 @@ export class Log implements FoldedLog {
    * is none.
    */
   segment(from: number, bytesMax: number): Segment | null {
-    let mark: Mark | null = null;
+    let mark: SignedHead | null = null;
     for (let i = firstAfter(this.marks, from); i < this.marks.length; i++) {
       const each = this.marks[i]!;
-      if (mark !== null && this.startOf(each.length) - this.startOf(from) > bytesMax) break;
+      if (mark !== null && this.startOffset(each.length) - this.startOffset(from) > bytesMax) break;
       mark = each;
     }
     return mark === null ? null : this.between(from, mark.length, mark.signature);
@@ -361,7 +361,7 @@ export class Log implements FoldedLog {
       from,
       count: to - from,
       stripped: [...this.stripped].filter((each) => each >= from && each < to).toSorted((a, b) => a - b),
-      bytes: this.bytes.subarray(this.startOf(from), this.startOf(to)),
+      bytes: this.bytes.subarray(this.startOffset(from), this.startOffset(to)),
       signature,
     };
   }
@@ -374,7 +374,7 @@ export class Log implements FoldedLog {
     let chain = mark?.chain ?? this.first;
     for (let i = mark?.length ?? 0; i < sequence; i++) {
       this.read(i, this.#operation);
-      chain = step(chain, this.bytes, this.startOf(i), this.#operation.payload, this.payloadHash(i), this.#crypto);
+      chain = extendChain(chain, this.bytes, this.startOffset(i), this.#operation.payload, this.payloadHash(i), this.#crypto);
     }
     return chain;
   }
@@ -382,7 +382,7 @@ export class Log implements FoldedLog {
   /** Returns an operation's payload, or its 32-byte hash if it was stripped. */
   payload(sequence: number): Uint8Array {
     this.read(sequence, this.#operation);
-    return this.bytes.subarray(this.#operation.payload, this.endOf(sequence));
+    return this.bytes.subarray(this.#operation.payload, this.endOffset(sequence));
   }
 
   payloadHash(sequence: number): Uint8Array {
@@ -394,14 +394,14 @@ export class Log implements FoldedLog {
   strip(...sequences: readonly number[]): void {
     const hashes = new Map<number, Uint8Array>();
     // An erasure can target operations that this replica has already compacted away.
-    const isHere = (each: number): boolean => !this.stripped.has(each) && this.row(each) !== -1;
-    for (const each of sequences) if (isHere(each)) hashes.set(each, this.payloadHash(each));
+    const hasPayload = (each: number): boolean => !this.stripped.has(each) && this.row(each) !== -1;
+    for (const each of sequences) if (hasPayload(each)) hashes.set(each, this.payloadHash(each));
     for (const each of hashes.keys()) this.stripped.add(each);
     if (hashes.size > 0) this.#replace(hashes);
   }
 
   /** Restores a stripped operation's payload. Returns false if it is not stripped or the hash does not match. */
-  fill(sequence: number, payload: Uint8Array): boolean {
+  restorePayload(sequence: number, payload: Uint8Array): boolean {
     if (!this.stripped.has(sequence) || !equalBytes(this.#crypto.hash(payload), this.payloadHash(sequence))) return false;
     this.stripped.delete(sequence);
     this.#replace(new Map([[sequence, payload]]));
@@ -409,7 +409,7 @@ export class Log implements FoldedLog {
   }
 
   /** Starts an empty log at a compaction point. Returns false if the author's signature on it is invalid. */
-  begin(mark: Mark, stamp: { readonly ms: number; readonly count: number }): boolean {
+  startAtCompaction(mark: SignedHead, stamp: { readonly ms: number; readonly count: number }): boolean {
     const statement = this.#statement(mark.length, mark.chain, stamp);
     if (!this.#crypto.verify(this.name.author, statement, mark.signature)) return false;
     this.marks.push(mark);
@@ -428,7 +428,7 @@ export class Log implements FoldedLog {
    * Drops the operations before `mark`, except those in `kept`. That list must be ascending and include the last one before
    * `mark`.
    */
-  cut(mark: Mark, { kept, masks, bare, names }: Rows): void {
+  compact(mark: SignedHead, { kept, masks, bare, names }: KeptRows): void {
     const at = mark.length;
     assert(at <= this.folded, 'a log is cut behind what is folded');
     const hashes = new Map([...bare].flatMap((each) => (this.stripped.has(each) ? [] : [[each, this.payloadHash(each)]])));
@@ -445,9 +445,9 @@ export class Log implements FoldedLog {
     for (const [i, row] of rows.entries()) {
       const hash = hashes.get(kept[i]!);
       if (hash !== undefined) this.read(kept[i]!, this.#operation);
-      const whole = this.bytes.subarray(this.starts[row], hash === undefined ? this.starts[row + 1] : this.#operation.payload);
-      bytes.set(whole, end);
-      end += whole.length;
+      const keptBytes = this.bytes.subarray(this.starts[row], hash === undefined ? this.starts[row + 1] : this.#operation.payload);
+      bytes.set(keptBytes, end);
+      end += keptBytes.length;
       if (hash !== undefined) {
         bytes.set(hash, end);
         end += hash.length;
@@ -458,27 +458,27 @@ export class Log implements FoldedLog {
       chains.lows[i] = this.lows[row]!;
       chains.highs[i] = this.highs[row]!;
     }
-    const moved = end - this.starts[from]!;
+    const shift = end - this.starts[from]!;
     bytes.set(this.bytes.subarray(this.starts[from], this.starts[to]), end);
-    for (let row = from; row < to; row++) next.starts[rows.length + row - from + 1] = this.starts[row + 1]! + moved;
+    for (let row = from; row < to; row++) next.starts[rows.length + row - from + 1] = this.starts[row + 1]! + shift;
     next.ms.set(this.ms.subarray(from, to), rows.length);
     next.counts.set(this.counts.subarray(from, to), rows.length);
     chains.lows.set(this.lows.subarray(from, to), rows.length);
     chains.highs.set(this.highs.subarray(from, to), rows.length);
-    end = this.starts[to]! + moved;
+    end = this.starts[to]! + shift;
     for (const [i, record] of this.records.slice(0, at - this.base).entries()) {
       if (record !== null) this.early.set(this.base + i, record);
     }
     this.records = this.records.slice(at - this.base);
-    const stay = new Set(kept);
+    const keptSet = new Set(kept);
     for (const each of hashes.keys()) {
       this.stripped.add(each);
       this.erasing.add(each);
     }
-    for (const each of this.stripped) if (each < at && !stay.has(each)) this.stripped.delete(each);
-    for (const each of this.erasing) if (each < at && !stay.has(each)) this.erasing.delete(each);
+    for (const each of this.stripped) if (each < at && !keptSet.has(each)) this.stripped.delete(each);
+    for (const each of this.erasing) if (each < at && !keptSet.has(each)) this.erasing.delete(each);
     this.marks.splice(0, this.marks.length, mark, ...this.marks.filter(({ length }) => length > at));
-    use(this.usage, count - this.row(this.length), end - this.end);
+    addUsage(this.usage, count - this.row(this.length), end - this.end);
     Object.assign(this, {
       ...next,
       ...chains,
@@ -487,7 +487,7 @@ export class Log implements FoldedLog {
       keptMasks: masks,
       keptNames: this.keptNames + names,
       base: at,
-      settled: Math.max(at, this.settled),
+      settled: Math.max(at, this.agreedLength),
     });
     this.#changed.add(this);
   }
@@ -503,9 +503,9 @@ export class Log implements FoldedLog {
     });
     places.sort((a, b) => a.row - b.row);
     const { end } = this;
-    const by = places.reduce((sum, { from, to, payload }) => sum + payload.length - (to - from), 0);
-    use(this.usage, 0, by);
-    this.#reserve(0, Math.max(0, by));
+    const delta = places.reduce((sum, { from, to, payload }) => sum + payload.length - (to - from), 0);
+    addUsage(this.usage, 0, delta);
+    this.#reserve(0, Math.max(0, delta));
     const start = places[0]!.from;
     if (tail.length < end - start) tail = new Uint8Array(end - start);
     tail.set(this.bytes.subarray(start, end));
@@ -519,24 +519,24 @@ export class Log implements FoldedLog {
       const next = places[i + 1];
       this.bytes.set(payload, at);
       at += payload.length;
-      const moved = at - to;
+      const shift = at - to;
       keep(to, next?.from ?? end);
-      for (let each = row + 1; each <= (next?.row ?? last); each++) this.starts[each]! += moved;
+      for (let each = row + 1; each <= (next?.row ?? last); each++) this.starts[each]! += shift;
     }
-    if (by < 0) this.bytes.fill(0, end + by, end);
+    if (delta < 0) this.bytes.fill(0, end + delta, end);
     tail.fill(0, 0, end - start); // the scratch buffer may contain erased text
   }
 
   /** Returns the offset in a segment after its first `count` operations. */
-  #skipped(segment: Segment, count: number): number {
+  #offsetAfter(segment: Segment, count: number): number {
     return segmentOffsets(segment, this.stamp(segment.from - 1), count)!.at(-1)!;
   }
 
-  #mark(signature: Uint8Array): void {
+  #addSignature(signature: Uint8Array): void {
     this.#changed.add(this);
     const before = this.marks.at(-2);
     // The latest signature is always kept. Earlier ones are thinned out to about one per `MARK_BYTES`.
-    if (before !== undefined && this.end - this.startOf(before.length) < MARK_BYTES) this.marks.pop();
+    if (before !== undefined && this.end - this.startOffset(before.length) < MARK_BYTES) this.marks.pop();
     this.marks.push({ length: this.length, chain: this.chain.slice(), signature });
   }
 
@@ -544,7 +544,7 @@ export class Log implements FoldedLog {
     return headStatement(this.first, length, chain, stamp.ms, stamp.count);
   }
 
-  #keep(sequence: number, end: number, ms: number, count: number, chain: Uint8Array): void {
+  #storeRow(sequence: number, end: number, ms: number, count: number, chain: Uint8Array): void {
     const row = this.row(sequence);
     this.starts[row + 1] = end;
     this.ms[row] = ms;
@@ -554,7 +554,7 @@ export class Log implements FoldedLog {
   }
 
   /** Preallocates space for this many more bytes of operations, to avoid repeated growth while loading. */
-  expect(bytes: number): void {
+  preallocate(bytes: number): void {
     this.#reserve(Math.ceil((bytes * this.length) / this.end), bytes);
   }
 
@@ -568,17 +568,17 @@ export class Log implements FoldedLog {
     const count = this.row(this.length) + operations;
     if (count > this.ms.length) {
       const capacity = Math.ceil(count * 1.5);
-      this.starts = grown(new Uint32Array(capacity + 1), this.starts);
-      this.ms = grown(new Float64Array(capacity), this.ms);
-      this.counts = grown(new Uint16Array(capacity), this.counts);
-      this.lows = grown(new Int32Array(capacity), this.lows);
-      this.highs = grown(new Int32Array(capacity), this.highs);
+      this.starts = copyInto(new Uint32Array(capacity + 1), this.starts);
+      this.ms = copyInto(new Float64Array(capacity), this.ms);
+      this.counts = copyInto(new Uint16Array(capacity), this.counts);
+      this.lows = copyInto(new Int32Array(capacity), this.lows);
+      this.highs = copyInto(new Int32Array(capacity), this.highs);
     }
   }
 }
 
 /** Returns the index of the first mark that covers more than `length` operations. */
-function firstAfter(marks: readonly Mark[], length: number): number {
+function firstAfter(marks: readonly SignedHead[], length: number): number {
   let [from, to] = [0, marks.length];
   while (from < to) {
     const middle = (from + to) >>> 1;
@@ -588,21 +588,21 @@ function firstAfter(marks: readonly Mark[], length: number): number {
   return from;
 }
 
-function grown<T extends { set(from: T): void }>(to: T, from: T): T {
+function copyInto<T extends { set(from: T): void }>(to: T, from: T): T {
   to.set(from);
   return to;
 }
 
-const ownReader = new ByteReader(new Uint8Array(0)); // reused to read stored operations, which are already validated
-const spare = new Uint8Array(32);
-const NOTHING = new Uint8Array(0); // shared by the many logs that are referred to but empty
+const storedReader = new ByteReader(new Uint8Array(0)); // reused to read stored operations, which are already validated
+const hashBuffer = new Uint8Array(32);
+const NO_BYTES = new Uint8Array(0); // shared by the many logs that are referred to but empty
 let tail = new Uint8Array(0); // scratch space for the bytes that move when a payload changes length
 let scratch = new Uint8Array(1024);
 /** Cached views of `scratch`, by length. Creating one costs about a tenth of a hash. */
 let views: Uint8Array[] = [];
 
 /** Returns the chain value after an operation whose header is `bytes[start..payload]`. `into` is an optional output buffer. */
-export function step(
+export function extendChain(
   chain: Uint8Array,
   bytes: Uint8Array,
   start: number,
@@ -641,10 +641,10 @@ export function segmentOffsets(
   let { ms, count: ticks } = before;
   for (let i = 0; i < count; i++) {
     // References to other logs cannot be checked here. They are checked when the segment is appended.
-    if (!operation.header(from, ms, ticks, Infinity)) return null;
+    if (!operation.readHeader(from, ms, ticks, Infinity)) return null;
     if (stripped.has(segment.from + i)) from.skip(32);
-    else if (!operation.walk(from)) return null;
-    if (from.bad) return null;
+    else if (!operation.skipPayload(from)) return null;
+    if (from.failed) return null;
     offsets.push(from.at);
     ({ ms, count: ticks } = operation);
   }
@@ -655,7 +655,7 @@ const LOG_DOMAIN = utf8('skein memory log 1');
 const HEAD_DOMAIN = utf8('skein memory head 1');
 
 /** Returns a log's initial chain value. `scope` is the 32-byte hash of the scope's definition. */
-export function firstOf(name: LogName, scope: Uint8Array, primitives: Crypto): Uint8Array {
+export function initialChain(name: LogName, scope: Uint8Array, primitives: Crypto): Uint8Array {
   assert(name.author.length === AUTHOR_BYTES, `an author is a key of ${AUTHOR_BYTES} bytes, not ${name.author.length}`);
   assert(name.epoch >= 0 && name.epoch <= EPOCH_MAX, `invalid epoch ${name.epoch}`);
   const epoch = new Uint8Array(4);
@@ -675,45 +675,45 @@ export function headStatement(first: Uint8Array, length: number, chain: Uint8Arr
 
 export function writeSegment(to: ByteWriter, { name, from, count, stripped, bytes, signature }: Segment): void {
   to.raw(name.author);
-  to.whole(name.epoch);
-  to.whole(from);
-  to.whole(count);
-  to.whole(stripped.length);
+  to.varint(name.epoch);
+  to.varint(from);
+  to.varint(count);
+  to.varint(stripped.length);
   let last = from;
   for (const each of stripped) {
-    to.whole(each - last);
+    to.varint(each - last);
     last = each;
   }
-  to.whole(bytes.length);
+  to.varint(bytes.length);
   to.raw(bytes);
   to.raw(signature);
 }
 
 export function readSegment(from: ByteReader): Segment | null {
   const author = from.raw(AUTHOR_BYTES).slice();
-  const epoch = from.whole();
-  const start = from.whole();
-  const count = from.whole();
-  const strippedCount = from.whole();
-  if (from.bad || epoch > EPOCH_MAX || count === 0 || start + count > SEQUENCE_MAX) return null;
+  const epoch = from.varint();
+  const start = from.varint();
+  const count = from.varint();
+  const strippedCount = from.varint();
+  if (from.failed || epoch > EPOCH_MAX || count === 0 || start + count > SEQUENCE_MAX) return null;
   if (strippedCount > count || strippedCount > from.end - from.at) return null;
   const stripped: number[] = [];
   let last = start;
   for (let i = 0; i < strippedCount; i++) {
-    const by = from.whole();
-    if (i > 0 && by === 0) return null;
-    last += by;
+    const delta = from.varint();
+    if (i > 0 && delta === 0) return null;
+    last += delta;
     stripped.push(last);
   }
   if (last >= start + count) return null;
-  const length = from.whole();
+  const length = from.varint();
   if (count > length) return null; // an operation takes at least one byte, so a false count cannot force a large allocation
   const bytes = from.raw(length);
   const signature = from.raw(SIGNATURE_BYTES);
-  return from.bad ? null : { name: { author, epoch }, from: start, count, stripped, bytes, signature };
+  return from.failed ? null : { name: { author, epoch }, from: start, count, stripped, bytes, signature };
 }
 
 /** Returns the log's tag: the 16 hexadecimal digits with which the ids of its records begin. */
-export function tagOf(first: Uint8Array): string {
+export function logTag(first: Uint8Array): string {
   return hex(first.subarray(0, 8));
 }

@@ -36,8 +36,8 @@ export type Kind = (typeof KINDS)[number];
 export const ACTIONS = { set: 0, add: 1, remove: 2, count: 3, delete: 4 } as const;
 const ACTION_MAX = 4;
 
-const [CREATES, MS, COUNT, SOURCES, SEALED] = [8, 16, 32, 64, 128];
-const SEALED_BYTES_MIN = 18; // a key number, an authentication tag and one value
+const [CREATES, MS, COUNT, SOURCES, ENCRYPTED] = [8, 16, 32, 64, 128];
+const ENCRYPTED_BYTES_MIN = 18; // a key number, an authentication tag and one value
 
 /** Identifies a log within a scope. */
 export interface LogName {
@@ -72,7 +72,7 @@ export class OperationReader {
   payload = 0;
   payloadLength = 0;
   sealed = false;
-  /** The key number of the last encrypted payload that `walk` passed. */
+  /** The key number of the last encrypted payload that `skipPayload` passed. */
   key = 0;
   #logs = 0;
 
@@ -80,106 +80,106 @@ export class OperationReader {
    * Reads a header and leaves the reader at the payload. Returns false if it is malformed. `ms` and `count` are the previous
    * operation's timestamp. `logs` is how many logs have been named so far, including this one, or Infinity to skip that check.
    */
-  header(from: ByteReader, ms: number, count: number, logs: number): boolean {
-    this.start = from.at;
+  readHeader(reader: ByteReader, ms: number, count: number, logs: number): boolean {
+    this.start = reader.at;
     this.#logs = logs;
     if (this.supersedes.length > 0) this.supersedes.length = 0;
     if (this.sources.length > 0) this.sources.length = 0;
     if (this.names.length > 0) this.names.length = 0;
-    const flags = from.byte();
+    const flags = reader.byte();
     this.kind = flags & 7;
     this.creates = (flags & CREATES) !== 0;
-    this.sealed = (flags & SEALED) !== 0;
-    if (this.kind >= KINDS.length) return this.#no(from);
-    const later = (flags & MS) === 0 ? 0 : from.whole();
-    this.ms = ms + later;
-    this.count = (flags & COUNT) === 0 ? (later > 0 ? 0 : count + 1) : from.whole();
-    if (((flags & MS) !== 0 && later === 0) || this.ms > 281_474_976_710_655 || this.count > 65_535) return this.#no(from);
-    if (later === 0 && this.count <= count) return this.#no(from);
+    this.sealed = (flags & ENCRYPTED) !== 0;
+    if (this.kind >= KINDS.length) return this.#fail(reader);
+    const elapsed = (flags & MS) === 0 ? 0 : reader.varint();
+    this.ms = ms + elapsed;
+    this.count = (flags & COUNT) === 0 ? (elapsed > 0 ? 0 : count + 1) : reader.varint();
+    if (((flags & MS) !== 0 && elapsed === 0) || this.ms > 281_474_976_710_655 || this.count > 65_535) return this.#fail(reader);
+    if (elapsed === 0 && this.count <= count) return this.#fail(reader);
     this.recordLog = 0;
     this.recordSeq = 0;
     this.creationMask = 0;
     if (!this.creates) {
-      this.recordLog = this.#log(from);
-      this.recordSeq = this.#sequence(from);
-      this.creationMask = mask(from);
+      this.recordLog = this.#readLogReference(reader);
+      this.recordSeq = this.#readSequence(reader);
+      this.creationMask = mask(reader);
     }
-    const supersedes = from.whole();
-    if (supersedes > SUPERSEDES_MAX || (this.creates && supersedes > 0)) return this.#no(from);
-    for (let i = 0; i < supersedes && !from.bad; i++) {
-      this.supersedes.push(this.#log(from), this.#sequence(from), mask(from));
+    const supersedes = reader.varint();
+    if (supersedes > SUPERSEDES_MAX || (this.creates && supersedes > 0)) return this.#fail(reader);
+    for (let i = 0; i < supersedes && !reader.failed; i++) {
+      this.supersedes.push(this.#readLogReference(reader), this.#readSequence(reader), mask(reader));
     }
     if ((flags & SOURCES) !== 0) {
-      const sources = from.whole();
-      if (sources === 0 || sources > SOURCES_MAX) return this.#no(from);
-      for (let i = 0; i < sources && !from.bad; i++) this.sources.push(this.#log(from), this.#sequence(from));
+      const sources = reader.varint();
+      if (sources === 0 || sources > SOURCES_MAX) return this.#fail(reader);
+      for (let i = 0; i < sources && !reader.failed; i++) this.sources.push(this.#readLogReference(reader), this.#readSequence(reader));
     }
-    const changes = from.whole();
-    if (changes > CHANGES_MAX || (this.creates && changes === 0)) return this.#no(from);
-    for (let i = 0; i < changes && !from.bad; i++) {
-      const change = from.byte();
+    const changes = reader.varint();
+    if (changes > CHANGES_MAX || (this.creates && changes === 0)) return this.#fail(reader);
+    for (let i = 0; i < changes && !reader.failed; i++) {
+      const change = reader.byte();
       this.fields[i] = change & 31;
       this.actions[i] = change >> 5;
-      if (change >> 5 > ACTION_MAX) return this.#no(from);
+      if (change >> 5 > ACTION_MAX) return this.#fail(reader);
     }
     this.changes = changes;
-    this.payloadLength = from.whole();
-    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < SEALED_BYTES_MIN)) return this.#no(from);
-    this.payload = from.at;
-    return !from.bad;
+    this.payloadLength = reader.varint();
+    if (this.payloadLength > PAYLOAD_BYTES_MAX || (this.sealed && this.payloadLength < ENCRYPTED_BYTES_MIN)) return this.#fail(reader);
+    this.payload = reader.at;
+    return !reader.failed;
   }
 
   /**
    * Skips the payload and returns whether it has exactly the values that the changes need. An encrypted payload is checked only
    * for its length.
    */
-  walk(from: ByteReader): boolean {
-    if (this.payloadLength > from.end - from.at) return this.#no(from);
+  skipPayload(reader: ByteReader): boolean {
+    if (this.payloadLength > reader.end - reader.at) return this.#fail(reader);
     if (this.sealed) {
-      const end = from.at + this.payloadLength;
-      this.key = from.whole();
-      from.at = end;
-      return !from.bad;
+      const end = reader.at + this.payloadLength;
+      this.key = reader.varint();
+      reader.at = end;
+      return !reader.failed;
     }
-    const { end } = from;
-    from.end = from.at + this.payloadLength;
-    const whole = this.walkValues(from);
-    from.end = end;
-    return whole || this.#no(from);
+    const { end } = reader;
+    reader.end = reader.at + this.payloadLength;
+    const isValid = this.skipValues(reader);
+    reader.end = end;
+    return isValid || this.#fail(reader);
   }
 
   /** Skips the values and returns whether the reader had exactly one for each change that needs one. */
-  walkValues(from: ByteReader): boolean {
-    for (let i = 0; i < this.changes; i++) if (this.actions[i] !== ACTIONS.delete) skipValue(from);
-    return !from.bad && from.at === from.end;
+  skipValues(reader: ByteReader): boolean {
+    for (let i = 0; i < this.changes; i++) if (this.actions[i] !== ACTIONS.delete) skipValue(reader);
+    return !reader.failed && reader.at === reader.end;
   }
 
-  #log(from: ByteReader): number {
-    const number = from.whole();
+  #readLogReference(reader: ByteReader): number {
+    const number = reader.varint();
     const log = Math.floor(number / 2);
-    if (number % 2 === 0) return log < this.#logs ? log : from.refuse();
-    const author = from.raw(AUTHOR_BYTES);
-    const epoch = from.whole();
-    if (epoch > EPOCH_MAX || from.bad || (this.#logs !== Infinity && log !== this.#logs)) return from.refuse();
+    if (number % 2 === 0) return log < this.#logs ? log : reader.fail();
+    const author = reader.raw(AUTHOR_BYTES);
+    const epoch = reader.varint();
+    if (epoch > EPOCH_MAX || reader.failed || (this.#logs !== Infinity && log !== this.#logs)) return reader.fail();
     this.names.push({ author: author.slice(), epoch });
     this.#logs += 1;
     return log;
   }
 
-  #sequence(from: ByteReader): number {
-    const sequence = from.whole();
-    return sequence > SEQUENCE_MAX ? from.refuse() : sequence;
+  #readSequence(reader: ByteReader): number {
+    const sequence = reader.varint();
+    return sequence > SEQUENCE_MAX ? reader.fail() : sequence;
   }
 
-  #no(from: ByteReader): false {
-    from.refuse();
+  #fail(reader: ByteReader): false {
+    reader.fail();
     return false;
   }
 }
 
-function mask(from: ByteReader): number {
-  const bits = from.whole();
-  return bits > 0xffff_ffff ? from.refuse() : bits;
+function mask(reader: ByteReader): number {
+  const bits = reader.varint();
+  return bits > 0xffff_ffff ? reader.fail() : bits;
 }
 
 export interface OperationParts {
@@ -200,50 +200,50 @@ export interface OperationParts {
  * afterwards.
  */
 export function writeHeader(
-  to: ByteWriter,
+  writer: ByteWriter,
   parts: OperationParts,
   stamp: { readonly ms: number; readonly count: number },
   before: { readonly ms: number; readonly count: number },
   payloadLength: number,
-  named: (log: number) => LogName | null,
+  named: (writeLogReference: number) => LogName | null,
 ): void {
   const { kind, record, supersedes, sources, fields, actions, sealed = false } = parts;
-  const later = stamp.ms - before.ms;
-  const counts = stamp.count !== (later > 0 ? 0 : before.count + 1);
-  to.byte(
+  const elapsed = stamp.ms - before.ms;
+  const hasExplicitCount = stamp.count !== (elapsed > 0 ? 0 : before.count + 1);
+  writer.byte(
     KINDS.indexOf(kind) +
       (record === null ? CREATES : 0) +
-      (later > 0 ? MS : 0) +
-      (counts ? COUNT : 0) +
+      (elapsed > 0 ? MS : 0) +
+      (hasExplicitCount ? COUNT : 0) +
       (sources.length > 0 ? SOURCES : 0) +
-      (sealed ? SEALED : 0),
+      (sealed ? ENCRYPTED : 0),
   );
-  if (later > 0) to.whole(later);
-  if (counts) to.whole(stamp.count);
+  if (elapsed > 0) writer.varint(elapsed);
+  if (hasExplicitCount) writer.varint(stamp.count);
   const log = (number: number): void => {
     const name = named(number);
-    to.whole(number * 2 + (name === null ? 0 : 1));
+    writer.varint(number * 2 + (name === null ? 0 : 1));
     if (name === null) return;
-    to.raw(name.author);
-    to.whole(name.epoch);
+    writer.raw(name.author);
+    writer.varint(name.epoch);
   };
   if (record !== null) {
     log(record.log);
-    to.whole(record.seq);
-    to.whole(record.mask);
+    writer.varint(record.seq);
+    writer.varint(record.mask);
   }
-  to.whole(supersedes.length / 3);
+  writer.varint(supersedes.length / 3);
   for (let i = 0; i < supersedes.length; i += 3) {
     log(supersedes[i]!);
-    to.whole(supersedes[i + 1]!);
-    to.whole(supersedes[i + 2]!);
+    writer.varint(supersedes[i + 1]!);
+    writer.varint(supersedes[i + 2]!);
   }
-  if (sources.length > 0) to.whole(sources.length / 2);
+  if (sources.length > 0) writer.varint(sources.length / 2);
   for (let i = 0; i < sources.length; i += 2) {
     log(sources[i]!);
-    to.whole(sources[i + 1]!);
+    writer.varint(sources[i + 1]!);
   }
-  to.whole(fields.length);
-  for (let i = 0; i < fields.length; i++) to.byte(fields[i]! | (actions[i]! << 5));
-  to.whole(payloadLength);
+  writer.varint(fields.length);
+  for (let i = 0; i < fields.length; i++) writer.byte(fields[i]! | (actions[i]! << 5));
+  writer.varint(payloadLength);
 }

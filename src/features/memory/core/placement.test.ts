@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
-import { partOf, placed } from './placement.ts';
+import { choosePartition, rankHosts } from './placement.ts';
 
 describe('where memories are kept', () => {
   const said = { type: 'episodic', text: 'the server came up', subject: null, tags: ['net', 'team:blue reef'] };
 
   it('is a part of the scope by what they speak of, their type, their time or a tag of one’s own', () => {
-    const of = (partition: Parameters<typeof partOf>[1], more: object = {}, now = 7_300_000) =>
-      partOf('collective/x', partition, { ...said, ...more }, now);
+    const of = (partition: Parameters<typeof choosePartition>[1], more: object = {}, now = 7_300_000) =>
+      choosePartition('collective/x', partition, { ...said, ...more }, now);
     const hash = { by: 'hash', count: 8 } as const;
     expect(of(null)).toBe('collective/x');
     expect(of({ by: 'type' })).toBe('collective/x|episodic');
@@ -20,8 +20,8 @@ describe('where memories are kept', () => {
   it('moves with a host that goes only for what it held', () => {
     const hosts = ['a', 'b', 'c', 'd', 'e'];
     for (let i = 0; i < 50; i++) {
-      const before = placed(`scope ${i}`, hosts);
-      expect(placed(`scope ${i}`, hosts.slice(0, 4))).toEqual(before.filter((each) => each !== 'e'));
+      const before = rankHosts(`scope ${i}`, hosts);
+      expect(rankHosts(`scope ${i}`, hosts.slice(0, 4))).toEqual(before.filter((each) => each !== 'e'));
     }
   });
 });

@@ -7,13 +7,13 @@ import type { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 
 /** Returns the hosts in order of preference for the scope `name`. */
-export function placed(name: string, hosts: readonly string[]): readonly string[] {
+export function rankHosts(name: string, hosts: readonly string[]): readonly string[] {
   const scores = new Map(hosts.map((host) => [host, sha256Hex(`${name}\n${host}`)]));
   return [...scores].toSorted(([, a], [, b]) => (a < b ? -1 : 1)).map(([host]) => host);
 }
 
 /** Returns the name of the partition of scope `name` that a new memory goes into. */
-export function partOf(
+export function choosePartition(
   name: string,
   partition: memory.Partition | null,
   {

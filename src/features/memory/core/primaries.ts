@@ -8,19 +8,19 @@
  *   term 9   the first other host to claim it is primary
  *
  * Nothing here is durable: after a crash, the coordination store is asked again. Hosts without one use the order in
- * `Syncs.writerOf`.
+ * `Syncs.currentPrimary`.
  */
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects, Outcome, StoredRecord } from '../../../core/ports/index.ts';
-import { type ScopeSettings, wholeOf } from './access.ts';
-import { type Handling, type Part, register, type Turn } from './part.ts';
+import { type ScopeSettings, baseScopeName } from './access.ts';
+import { type MessageHandler, type MemoryPart, coordinationActivity, type Turn } from './part.ts';
 
-const TERM = 3; // length of a term in sync intervals; a primary that is down for this long is replaced
-const LOOKS = 3; // checks per term
+const TERM_INTERVALS = 3; // length of a term in sync intervals; a primary that is down for this long is replaced
+const CHECKS_PER_TERM = 3; // checks per term
 
-export class Primaries implements Part {
+export class PrimaryElection implements MemoryPart {
   readonly name = 'primary';
-  readonly handles: readonly Handling[] = [];
+  readonly handles: readonly MessageHandler[] = [];
   readonly #host: string;
   readonly #term: Millis;
   /** The known primaries, by scope and term. */
@@ -28,7 +28,7 @@ export class Primaries implements Part {
 
   constructor(host: string, interval: Millis) {
     this.#host = host;
-    this.#term = TERM * interval;
+    this.#term = TERM_INTERVALS * interval;
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
@@ -41,19 +41,19 @@ export class Primaries implements Part {
   }
 
   /** Returns the current primary, or null if the coordination store has not answered yet. */
-  writerOf(scope: string, now: Millis): string | null {
-    return this.#writers.get(`${wholeOf(scope)} ${this.#termAt(now)}`) ?? null;
+  currentPrimary(scope: string, now: Millis): string | null {
+    return this.#writers.get(`${baseScopeName(scope)} ${this.#termAt(now)}`) ?? null;
   }
 
   timer(key: string, { now, out }: Turn): void {
     const scope = key.slice(this.name.length + 1);
     const term = this.#termAt(now);
-    const writer = this.writerOf(scope, now);
-    if (writer === null) this.#register(scope, term, this.#host, now, out);
+    const writer = this.currentPrimary(scope, now);
+    if (writer === null) this.#writeTermKey(scope, term, this.#host, now, out);
     else if (writer === this.#host && !this.#writers.has(`${scope} ${term + 1}`))
-      this.#register(scope, term + 1, this.#host, now, out);
-    const look = this.#term / LOOKS;
-    out.timer(key, (Math.floor(now / look) + 1) * look);
+      this.#writeTermKey(scope, term + 1, this.#host, now, out);
+    const checkInterval = this.#term / CHECKS_PER_TERM;
+    out.timer(key, (Math.floor(now / checkInterval) + 1) * checkInterval);
   }
 
   outcome(key: string, outcome: Outcome, { now, out }: Turn): void {
@@ -66,15 +66,15 @@ export class Primaries implements Part {
     if (value !== this.#host) return;
     if (this.#writers.get(`${scope} ${Number(term) - 1}`) !== value)
       out.audit({ kind: 'decision', body: { memory: 'primary', scope, term: Number(term) } });
-    this.#register(scope, Number(term) - 2, null, now, out); // delete an old key; no host's clock is a whole term behind
+    this.#writeTermKey(scope, Number(term) - 2, null, now, out); // delete an old key; no host's clock is a whole term behind
   }
 
   #termAt(now: Millis): number {
     return Math.floor(now / this.#term);
   }
 
-  #register(scope: string, term: number, value: string | null, now: Millis, out: Turn['out']): void {
+  #writeTermKey(scope: string, term: number, value: string | null, now: Millis, out: Turn['out']): void {
     const key = `memory/primary/${sha256Hex(scope).slice(0, 32)}/${term}`;
-    out.perform(`${this.name}/${term}/${scope}`, register({ key, value }, now));
+    out.perform(`${this.name}/${term}/${scope}`, coordinationActivity({ key, value }, now));
   }
 }

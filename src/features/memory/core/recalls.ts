@@ -6,24 +6,24 @@
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
-import { mayRead, type Speaker, wholeName } from './access.ts';
+import { mayRead, type Requester, resolveScopeName } from './access.ts';
 import { buildContext } from './context.ts';
-import type { Engrams } from './engrams.ts';
-import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
+import type { EntryRequests } from './engrams.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
 import type { Replicas } from './replicas.ts';
-import type { Scopes } from './scopes.ts';
-import type { TrustBook } from './trust-book.ts';
+import type { ScopeRegistry } from './scopes.ts';
+import type { TrustEvidence } from './trust-book.ts';
 
-const ASKED_MAX = 1024; // concurrent searches; the index answers in milliseconds
-const PATIENCE: Millis = 30_000;
+const PENDING_MAX = 1024; // concurrent searches; the index answers in milliseconds
+const TIMEOUT_MS: Millis = 30_000;
 /** How many search results are considered when building a context. */
 const CONTEXT_FOUND = 100;
 const GAPS_MAX = 16; // the contract's limit on `gaps`, the reasons why a result may be incomplete
 const GAP_CHARS_MAX = 512;
 const CAUSE_CHARS_MAX = 400;
 
-interface Asked {
-  readonly heard: Pick<Heard, 'speaker' | 'envelope'>;
+interface PendingRecall {
+  readonly heard: Pick<MessageTurn, 'speaker' | 'envelope'>;
   readonly request: memory.RecallRequest;
   /** The token budget of a context request, or null for a plain recall. */
   readonly tokens: number | null;
@@ -35,126 +35,126 @@ interface Asked {
   readonly gaps: readonly string[];
 }
 
-export class Recalls implements Part {
+export class Recalls implements MemoryPart {
   readonly name = 'recall';
-  readonly #scopes: Scopes;
-  readonly #engrams: Engrams;
-  readonly #trust: TrustBook;
+  readonly #scopes: ScopeRegistry;
+  readonly #entries: EntryRequests;
+  readonly #trust: TrustEvidence;
   readonly #replicas: Replicas;
   readonly #isAgreedOnly: boolean;
-  readonly #asked: Map<string, Asked> = new Map();
+  readonly #pending: Map<string, PendingRecall> = new Map();
 
-  constructor(scopes: Scopes, engrams: Engrams, trust: TrustBook, replicas: Replicas, isAgreedOnly = false) {
+  constructor(scopes: ScopeRegistry, entries: EntryRequests, trust: TrustEvidence, replicas: Replicas, isAgreedOnly = false) {
     this.#isAgreedOnly = isAgreedOnly;
     this.#replicas = replicas;
     this.#scopes = scopes;
-    this.#engrams = engrams;
+    this.#entries = entries;
     this.#trust = trust;
   }
 
-  get handles(): readonly Handling[] {
+  get handles(): readonly MessageHandler[] {
     return [
-      on(memory.RecallIntent, (request, heard) => this.#ask(request, null, heard)),
-      on(memory.ContextIntent, ({ tokens, ...request }, heard) =>
-        this.#ask({ ...request, limit: CONTEXT_FOUND, hops: 1 }, tokens, heard),
+      on(memory.RecallIntent, (request, incoming) => this.#begin(request, null, incoming)),
+      on(memory.ContextIntent, ({ tokens, ...request }, incoming) =>
+        this.#begin({ ...request, limit: CONTEXT_FOUND, hops: 1 }, tokens, incoming),
       ),
     ];
   }
 
   /** Resumes the requests that waited for a write (`request.after`) that is now visible. */
-  proceed(turn: Turn): void {
-    for (const [key, asked] of this.#asked) {
-      if (asked.request.after === undefined || !this.#covers(asked.request.after)) continue;
+  resumeWaiting(turn: Turn): void {
+    for (const [key, pending] of this.#pending) {
+      if (pending.request.after === undefined || !this.#isVisible(pending.request.after)) continue;
       turn.out.timer(key, null);
-      const { after: _, ...request } = asked.request;
+      const { after: _, ...request } = pending.request;
       // The awaited memory can be in a federation that this host did not know when the request arrived.
-      const { speaker } = asked.heard;
-      const joined = request.scopes === undefined ? this.#readable(speaker).filter((each) => !asked.known.includes(each)) : [];
-      const allowed = joined.filter((each) => this.#engrams.rights.refusal({ ...asked.heard, ...turn }, each) === null);
-      const next = { ...asked, request, scopes: [...asked.scopes, ...allowed] };
-      this.#asked.set(key, next);
-      this.#gather(key, next, turn);
+      const { speaker: requester } = pending.heard;
+      const joined = request.scopes === undefined ? this.#defaultScopes(requester).filter((each) => !pending.known.includes(each)) : [];
+      const allowed = joined.filter((each) => this.#entries.rights.refusal({ ...pending.heard, ...turn }, each) === null);
+      const next = { ...pending, request, scopes: [...pending.scopes, ...allowed] };
+      this.#pending.set(key, next);
+      this.#syncThenSearch(key, next, turn);
     }
   }
 
   timer(key: string, { out }: Turn): void {
-    const asked = this.#asked.get(key);
-    if (asked === undefined) return;
-    this.#asked.delete(key);
-    const gap = `memory ${asked.request.after} did not reach this host within ${PATIENCE / 1000} s`;
-    this.#reply(asked, { found: [], gaps: [gap] }, out);
+    const pending = this.#pending.get(key);
+    if (pending === undefined) return;
+    this.#pending.delete(key);
+    const gap = `memory ${pending.request.after} did not reach this host within ${TIMEOUT_MS / 1000} s`;
+    this.#reply(pending, { found: [], gaps: [gap] }, out);
   }
 
   outcome(key: string, outcome: Outcome, { out }: Turn): void {
-    const asked = this.#asked.get(key);
-    if (asked === undefined) return;
-    this.#asked.delete(key);
+    const pending = this.#pending.get(key);
+    if (pending === undefined) return;
+    this.#pending.delete(key);
     if (outcome.status !== 'done' || !memory.RecalledEvent.check(outcome.value)) {
-      const cause = causeOf(outcome)
+      const cause = describeFailure(outcome)
         .slice(0, CAUSE_CHARS_MAX)
         .replace(/[\ud800-\udbff]$/, '');
-      this.#reply(asked, { found: [], gaps: [`the memory search failed (${cause}): retry`] }, out);
+      this.#reply(pending, { found: [], gaps: [`the memory search failed (${cause}): retry`] }, out);
       return;
     }
-    const { speaker } = asked.heard;
-    const found = outcome.value.found.filter(({ id }) => this.#engrams.isReadable(id, speaker));
-    this.#reply(asked, { ...outcome.value, found }, out);
+    const { speaker: requester } = pending.heard;
+    const found = outcome.value.found.filter(({ id }) => this.#entries.isReadable(id, requester));
+    this.#reply(pending, { ...outcome.value, found }, out);
   }
 
-  #ask(request: memory.RecallRequest, tokens: number | null, heard: Heard): memory.MemoryAnswer {
-    const { ctx, out, now, speaker } = heard;
-    if (this.#asked.size >= ASKED_MAX) return no('unavailable', `${ASKED_MAX} searches are already in progress: retry shortly`);
+  #begin(request: memory.RecallRequest, tokens: number | null, incoming: MessageTurn): memory.MemoryAnswer {
+    const { ctx, out, now, speaker: requester } = incoming;
+    if (this.#pending.size >= PENDING_MAX) return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
     const scopes: string[] = [];
     const gaps: string[] = [];
-    const known = request.scopes?.map((each) => wholeName(each, speaker)) ?? this.#readable(speaker);
+    const known = request.scopes?.map((each) => resolveScopeName(each, requester)) ?? this.#defaultScopes(requester);
     for (const scope of known) {
-      if (!mayRead(speaker, scope, this.#scopes.settings(scope))) return no('denied', `${speaker.name} may not read ${scope}`);
-      const denied = this.#engrams.rights.refusal(heard, scope);
+      if (!mayRead(requester, scope, this.#scopes.settings(scope))) return errorAnswer('denied', `${requester.name} may not read ${scope}`);
+      const denied = this.#entries.rights.refusal(incoming, scope);
       if (denied === null) scopes.push(scope);
       else if (request.scopes !== undefined) return denied;
       else gaps.push(denied.message.slice(0, GAP_CHARS_MAX));
     }
-    const asked = { heard, request, tokens, scopes, known, gaps: gaps.slice(0, GAPS_MAX) };
+    const pending = { heard: incoming, request, tokens, scopes, known, gaps: gaps.slice(0, GAPS_MAX) };
     const key = `${this.name}/${ctx.nextId()}`;
-    this.#asked.set(key, asked);
+    this.#pending.set(key, pending);
     const { after } = request;
-    if (after === undefined || this.#covers(after)) this.#gather(key, asked, { ctx, out, now });
-    else out.timer(key, now + PATIENCE);
+    if (after === undefined || this.#isVisible(after)) this.#syncThenSearch(key, pending, { ctx, out, now });
+    else out.timer(key, now + TIMEOUT_MS);
     return { ok: true };
   }
 
-  #covers(token: string): boolean {
-    return this.#scopes.of(token)?.covers(token) === true;
+  #isVisible(token: string): boolean {
+    return this.#scopes.findByEntryId(token)?.covers(token) === true;
   }
 
   /** Starts the search. If the request has a consistency level, first syncs with enough replicas of each scope. */
-  #gather(key: string, asked: Asked, turn: Turn): void {
-    const { request, heard } = asked;
-    const shared = request.level === undefined ? [] : this.#scopesOf(asked).filter((each) => this.#replicas.shared(each));
-    if (shared.length === 0) return this.#search(key, asked, turn);
+  #syncThenSearch(key: string, pending: PendingRecall, turn: Turn): void {
+    const { request, heard: incoming } = pending;
+    const shared = request.level === undefined ? [] : this.#scopesWithPartitions(pending).filter((each) => this.#replicas.hasPeers(each));
+    if (shared.length === 0) return this.#search(key, pending, turn);
     let left = shared.length;
     const gaps: string[] = [];
     for (const scope of shared) {
-      this.#replicas.barrier(scope, request.level!, PATIENCE, turn, (reached, held, of, then) => {
-        if (!reached) gaps.push(`only ${held} of ${of} replicas of ${scope} responded`);
+      this.#replicas.barrier(scope, request.level!, TIMEOUT_MS, turn, (reached, responded, total, laterTurn) => {
+        if (!reached) gaps.push(`only ${responded} of ${total} replicas of ${scope} responded`);
         left -= 1;
-        if (left > 0 || !this.#asked.has(key)) return;
-        if (gaps.length === 0) return this.#search(key, asked, then);
-        this.#asked.delete(key);
-        this.#reply({ ...asked, heard }, { found: [], gaps: gaps.slice(0, 16) }, then.out);
+        if (left > 0 || !this.#pending.has(key)) return;
+        if (gaps.length === 0) return this.#search(key, pending, laterTurn);
+        this.#pending.delete(key);
+        this.#reply({ ...pending, heard: incoming }, { found: [], gaps: gaps.slice(0, 16) }, laterTurn.out);
       });
     }
   }
 
-  #scopesOf({ scopes }: Asked): readonly string[] {
-    return scopes.flatMap((each) => this.#scopes.withParts(each));
+  #scopesWithPartitions({ scopes }: PendingRecall): readonly string[] {
+    return scopes.flatMap((each) => this.#scopes.withPartitions(each));
   }
 
-  #search(key: string, asked: Asked, { out, now }: Turn): void {
-    const { request, heard } = asked;
-    const { speaker } = heard;
-    const scopes = this.#scopesOf(asked);
-    const trust = this.#trust.table(speaker.name, now);
+  #search(key: string, pending: PendingRecall, { out, now }: Turn): void {
+    const { request, heard: incoming } = pending;
+    const { speaker: requester } = incoming;
+    const scopes = this.#scopesWithPartitions(pending);
+    const trust = this.#trust.tableFor(requester.name, now);
     const payload: memory.RecallSearch = { request, scopes, trust, now, ...(this.#isAgreedOnly ? { isAgreedOnly: true } : {}) };
     out.perform(key, {
       name: memory.RECALL_ACTIVITY,
@@ -162,32 +162,32 @@ export class Recalls implements Part {
       payload,
       fence: 1,
       attempt: 1,
-      deadline: now + PATIENCE,
+      deadline: now + TIMEOUT_MS,
     });
   }
 
-  #readable(speaker: Speaker): readonly string[] {
+  #defaultScopes(requester: Requester): readonly string[] {
     // Leave out control scopes: federation membership is not an agent's memory, and does not belong in a prompt.
-    const shared = [...this.#scopes.shared()].filter(
-      (name) => !name.startsWith('control/') && mayRead(speaker, name, this.#scopes.settings(name)),
+    const shared = [...this.#scopes.federatedNames()].filter(
+      (name) => !name.startsWith('control/') && mayRead(requester, name, this.#scopes.settings(name)),
     );
-    return [wholeName('instance', speaker), wholeName('agent', speaker), 'universal', ...shared];
+    return [resolveScopeName('instance', requester), resolveScopeName('agent', requester), 'universal', ...shared];
   }
 
-  #reply({ heard, tokens, gaps }: Asked, { found, gaps: more }: memory.Recalled, out: Turn['out']): void {
+  #reply({ heard: incoming, tokens, gaps }: PendingRecall, { found, gaps: more }: memory.Recalled, out: Turn['out']): void {
     const recalled = { found, gaps: [...gaps, ...more].slice(0, GAPS_MAX) };
-    const { envelope, speaker } = heard;
+    const { envelope, speaker: requester } = incoming;
     const to = { audience: envelope.source, subject: envelope.subject, correlation: envelope.id };
     if (tokens === null) {
       out.send({ contract: memory.RecalledEvent, data: recalled, ...to });
       return;
     }
-    const attended = this.#engrams.attended(wholeName('instance', speaker));
+    const attended = this.#entries.attended(resolveScopeName('instance', requester));
     out.send({ contract: memory.ContextEvent, data: buildContext(tokens, attended, recalled.found, recalled.gaps), ...to });
   }
 }
 
-function causeOf(outcome: Outcome): string {
+function describeFailure(outcome: Outcome): string {
   if (outcome.status === 'done') return 'the index returned an invalid result';
   if (outcome.status === 'refused') return outcome.refusal.detail;
   return outcome.status === 'failed' ? outcome.detail : outcome.status;

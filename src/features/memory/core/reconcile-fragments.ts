@@ -12,12 +12,12 @@ export const FRAGMENT_BYTES = 180_000;
 const REQUEST_BYTES_MAX = 33_554_432; // a list of `LOGS_MAX` logs is smaller than this
 
 /** Splits a request into fragments. `id` distinguishes it from earlier requests. */
-export function fragmentsOf(request: Uint8Array, id: number): readonly Uint8Array[] {
+export function splitIntoFragments(request: Uint8Array, id: number): readonly Uint8Array[] {
   return Array.from({ length: Math.ceil(request.length / FRAGMENT_BYTES) }, (_, i) => {
-    const to = new ByteWriter();
-    for (const number of [id, request.length, i]) to.whole(number);
-    to.raw(request.subarray(i * FRAGMENT_BYTES, (i + 1) * FRAGMENT_BYTES));
-    return to.taken();
+    const writer = new ByteWriter();
+    for (const number of [id, request.length, i]) writer.varint(number);
+    writer.raw(request.subarray(i * FRAGMENT_BYTES, (i + 1) * FRAGMENT_BYTES));
+    return writer.toBytes();
   });
 }
 
@@ -29,12 +29,12 @@ export class Reassembly {
   /**
    * Adds a fragment. Returns the request once it is complete, otherwise null. A malformed fragment marks the reader as failed.
    */
-  take(from: ByteReader): Uint8Array | null {
-    const [id, length, number] = [from.whole(), from.whole(), from.whole()];
-    const bytes = from.rest();
+  add(reader: ByteReader): Uint8Array | null {
+    const [id, length, number] = [reader.varint(), reader.varint(), reader.varint()];
+    const bytes = reader.rest();
     const expected = Math.min(FRAGMENT_BYTES, length - number * FRAGMENT_BYTES);
-    if (length > REQUEST_BYTES_MAX || expected <= 0 || bytes.length !== expected) from.refuse();
-    if (from.bad) return null;
+    if (length > REQUEST_BYTES_MAX || expected <= 0 || bytes.length !== expected) reader.fail();
+    if (reader.failed) return null;
     if (this.#key !== `${id} ${length}`) this.#fragments.clear();
     this.#key = `${id} ${length}`;
     this.#fragments.set(number, bytes.slice());

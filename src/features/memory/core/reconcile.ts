@@ -24,7 +24,7 @@
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { ByteReader, ByteWriter, withWriter } from './lanes.ts';
 import { type Log, type LogRefusal, readSegment, type Segment, writeSegment } from './log.ts';
-import { DOT_LOG, dotOf } from './live-record.ts';
+import { DOTS_PER_LOG, makeDot } from './live-record.ts';
 import { FORK_BYTES_MAX } from './fork.ts';
 import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';
@@ -48,11 +48,11 @@ export function frontier(scope: Scope): Uint8Array {
  * Encodes the cells [from, to) of the sketch of heads. Two replicas' first cells match only if their heads do, except with
  * probability 2^-96.
  */
-export function headCells(scope: Scope, to: number, from = 0): Uint8Array {
-  return scope.heads.encode(Math.min(to, scope.heads.cells), from);
+export function headCells(scope: Scope, writer: number, from = 0): Uint8Array {
+  return scope.heads.encode(Math.min(writer, scope.heads.cells), from);
 }
 
-export type Compared =
+export type HeadComparison =
   | { readonly ok: true; readonly equal: boolean; readonly wants: Uint8Array }
   /**
    * `more` means that more cells are needed. `frontier` means that the sketch cannot be decoded, so frontiers must be exchanged.
@@ -60,7 +60,7 @@ export type Compared =
   | { readonly ok: false; readonly reason: 'more' | 'frontier' };
 
 /** Compares a peer's sketch cells with the local heads, and builds the request for the logs that differ. */
-export function compareHeads(scope: Scope, cells: Uint8Array): Compared {
+export function compareHeads(scope: Scope, cells: Uint8Array): HeadComparison {
   const decoded = scope.heads.decode(cells);
   if (!decoded.ok) {
     const whole = cells.length / RIBLT_CELL_BYTES >= scope.heads.cells;
@@ -81,7 +81,7 @@ export function compareHeads(scope: Scope, cells: Uint8Array): Compared {
   return { ok: true, equal, wants: writeWants({ all: false, logs: [...logs], digests }) };
 }
 
-export type Answer =
+export type SyncReply =
   | {
       readonly ok: true;
       readonly delta: Uint8Array;
@@ -95,18 +95,18 @@ export type Answer =
   | { readonly ok: false; readonly reason: 'bytes' };
 
 /** Builds the reply to a peer's request, with about `bytesMax` bytes of operations at most. */
-export function answer(scope: Scope, asked: Uint8Array, bytesMax: number = DELTA_BYTES_MAX): Answer {
-  if (asked[0] === PAYLOADS) return payloads(scope, new ByteReader(asked, 1));
-  const wants = readWants(asked);
+export function answerRequest(scope: Scope, request: Uint8Array, bytesMax: number = DELTA_BYTES_MAX): SyncReply {
+  if (request[0] === PAYLOADS) return answerPayloadRequest(scope, new ByteReader(request, 1));
+  const wants = readWants(request);
   if (wants === null) return { ok: false, reason: 'bytes' };
   const proofs: Uint8Array[] = [];
   const segments: Segment[] = [];
   const missing: { readonly low: number; readonly high: number; readonly length: number; readonly frozen: boolean }[] = [];
   const listed = new Set<Log>();
   let left = Math.min(bytesMax, DELTA_BYTES_MAX);
-  let [more, cut] = [false, false];
+  let [more, needsSnapshot] = [false, false];
   const send = (log: Log, from: number): void => {
-    cut ||= from < log.base;
+    needsSnapshot ||= from < log.base;
     if (left <= 0) {
       more = true;
       return;
@@ -128,16 +128,16 @@ export function answer(scope: Scope, asked: Uint8Array, bytesMax: number = DELTA
     }
     if (listed.has(log)) continue; // answer each log once, however often it is listed
     listed.add(log);
-    const mine = log.frozenAt !== null;
+    const isFrozenHere = log.frozenAt !== null;
     // Send the fork proof unless the peer has frozen the log at the same position. One side may know of an earlier fork.
-    if (mine && (!frozen || head !== log.frozenAt)) proofs.push(scope.forks.get(log)!);
+    if (isFrozenHere && (!frozen || head !== log.frozenAt)) proofs.push(scope.forks.get(log)!);
     const { signed } = log;
     if (signed > length) send(log, length);
-    else if (signed === length && !mine && !frozen) {
+    else if (signed === length && !isFrozenHere && !frozen) {
       // With equal lengths but different heads, the log has forked. Send all of it, so that the peer can find where.
       if (head === null || (signed > 0 && head !== log.lowAt(signed - 1))) send(log, 0);
     }
-    if (signed < length || (frozen && !mine)) missing.push({ low, high, length: signed, frozen: mine });
+    if (signed < length || (frozen && !isFrozenHere)) missing.push({ low, high, length: signed, frozen: isFrozenHere });
   }
   if (wants.all) {
     for (const log of scope.logs) {
@@ -155,106 +155,106 @@ export function answer(scope: Scope, asked: Uint8Array, bytesMax: number = DELTA
     }
   }
   const reply = missing.length === 0 ? null : writeEntries(missing);
-  return { ok: true, delta: writeDelta(proofs, segments), wants: reply, more, cut };
+  return { ok: true, delta: writeDelta(proofs, segments), wants: reply, more, cut: needsSnapshot };
 }
 
 /** Builds a request for one batch of payloads that a peer withheld. Returns null if none are missing. */
 export function missingPayloads(scope: Scope): Uint8Array | null {
-  const to = new ByteWriter();
-  to.byte(PAYLOADS);
+  const writer = new ByteWriter();
+  writer.byte(PAYLOADS);
   let last: Log | null = null;
   for (const log of scope.logs) {
     if (log.folded >= log.foldable) continue; // only a log that is not fully applied can be waiting for payloads
-    if (to.at >= PAYLOADS_BYTES) break;
-    for (const sequence of log.stripped) if (!log.erasing.has(sequence)) last = writePlace(to, last, log, sequence);
+    if (writer.at >= PAYLOADS_BYTES) break;
+    for (const sequence of log.stripped) if (!log.erasing.has(sequence)) last = writePosition(writer, last, log, sequence);
   }
-  return to.at === 1 ? null : to.taken();
+  return writer.at === 1 ? null : writer.toBytes();
 }
 
-function payloads(scope: Scope, asked: ByteReader): Answer {
-  const to = new ByteWriter();
-  to.byte(PAYLOADS);
+function answerPayloadRequest(scope: Scope, request: ByteReader): SyncReply {
+  const writer = new ByteWriter();
+  writer.byte(PAYLOADS);
   let [last, log, sequence]: [Log | null, Log | null, number] = [null, null, 0];
-  while (asked.at < asked.end && to.at < PAYLOADS_BYTES) {
-    [log, sequence] = readPlace(scope, log, asked);
-    if (asked.bad) return { ok: false, reason: 'bytes' };
+  while (request.at < request.end && writer.at < PAYLOADS_BYTES) {
+    [log, sequence] = readPosition(scope, log, request);
+    if (request.failed) return { ok: false, reason: 'bytes' };
     if (log === null || sequence >= log.length || log.row(sequence) === -1 || log.stripped.has(sequence)) continue;
     const bytes = log.payload(sequence);
-    last = writePlace(to, last, log, sequence);
-    to.whole(bytes.length);
-    to.raw(bytes);
+    last = writePosition(writer, last, log, sequence);
+    writer.varint(bytes.length);
+    writer.raw(bytes);
   }
-  return { ok: true, delta: to.taken(), wants: null, more: false, cut: false };
+  return { ok: true, delta: writer.toBytes(), wants: null, more: false, cut: false };
 }
 
-function takePayloads(scope: Scope, from: ByteReader, now: number): DeltaTaken {
+function applyPayloads(scope: Scope, from: ByteReader, now: number): DeltaResult {
   let added = 0;
   let [log, sequence]: [Log | null, number] = [null, 0];
   while (from.at < from.end) {
-    [log, sequence] = readPlace(scope, log, from);
-    const bytes = from.raw(from.whole());
-    if (!from.bad && log?.erasing.has(sequence) === false && log.fill(sequence, bytes)) added += 1;
+    [log, sequence] = readPosition(scope, log, from);
+    const bytes = from.raw(from.varint());
+    if (!from.failed && log?.erasing.has(sequence) === false && log.restorePayload(sequence, bytes)) added += 1;
   }
   if (added > 0) scope.release(now);
-  return { added, forked: false, refused: [], bytes: from.bad };
+  return { added, forked: false, refused: [], bytes: from.failed };
 }
 
 /** Writes an operation's position. `last` is the log of the previous position. */
-function writePlace(to: ByteWriter, last: Log | null, log: Log, sequence: number): Log {
-  to.whole(sequence * 2 + (log === last ? 0 : 1));
+function writePosition(writer: ByteWriter, last: Log | null, log: Log, sequence: number): Log {
+  writer.varint(sequence * 2 + (log === last ? 0 : 1));
   if (log === last) return log;
-  word(to, log.low);
-  word(to, log.high);
+  writeInt32(writer, log.low);
+  writeInt32(writer, log.high);
   return log;
 }
 
-function readPlace(scope: Scope, last: Log | null, from: ByteReader): [Log | null, number] {
-  const place = from.whole();
-  const sequence = Math.floor(place / 2);
-  if (place % 2 === 0) return [last, sequence];
-  const [low, high] = [readWord(from), readWord(from)];
+function readPosition(scope: Scope, last: Log | null, from: ByteReader): [Log | null, number] {
+  const position = from.varint();
+  const sequence = Math.floor(position / 2);
+  if (position % 2 === 0) return [last, sequence];
+  const [low, high] = [readInt32(from), readInt32(from)];
   return [scope.logsTagged(low).find((each) => each.high === high) ?? null, sequence];
 }
 
-export interface DeltaTaken {
+export interface DeltaResult {
   readonly added: number;
   readonly forked: boolean;
-  /** Rejected segments. `signature` or `bytes` can also mean that the log has forked: see `askAgain`. */
+  /** Rejected segments. `signature` or `bytes` can also mean that the log has forked: see `requestWholeLogs`. */
   readonly refused: readonly { readonly log: LogName; readonly reason: LogRefusal | 'not-admitted' }[];
   /** Whether the delta was malformed, so that the rest of it was not read. */
   readonly bytes: boolean;
 }
 
 /** Limits on a delta that is applied in one turn. */
-export interface Portion {
+export interface DeltaLimits {
   /** The maximum number of segments. Each has a signature to verify. */
   readonly segments: number;
   /** The maximum number of operations per segment. */
   readonly operations: number;
 }
-const EVERYTHING: Portion = { segments: Infinity, operations: Infinity };
+const NO_LIMITS: DeltaLimits = { segments: Infinity, operations: Infinity };
 
 /** Applies a delta from an untrusted peer. Each segment is verified and applied atomically. Never throws. */
-export function takeDelta(scope: Scope, delta: Uint8Array, now: number, most: Portion = EVERYTHING): DeltaTaken {
+export function applyDelta(scope: Scope, delta: Uint8Array, now: number, limits: DeltaLimits = NO_LIMITS): DeltaResult {
   const from = new ByteReader(delta);
   const refused: { log: LogName; reason: LogRefusal | 'not-admitted' }[] = [];
   let [added, forked] = [0, false];
-  const broken = { added, forked, refused, bytes: true };
+  const malformed = { added, forked, refused, bytes: true };
   const version = from.byte();
-  if (version === PAYLOADS) return takePayloads(scope, from, now);
-  if (version !== VERSION) return broken;
-  const proofs = from.whole();
+  if (version === PAYLOADS) return applyPayloads(scope, from, now);
+  if (version !== VERSION) return malformed;
+  const proofs = from.varint();
   for (let i = 0; i < proofs; i++) {
-    const length = from.whole();
+    const length = from.varint();
     const proof = length > FORK_BYTES_MAX ? null : from.raw(length);
-    if (proof === null || from.bad) return { ...broken, forked };
+    if (proof === null || from.failed) return { ...malformed, forked };
     forked = scope.takeFork(proof, now) || forked;
   }
-  const segments = from.whole();
-  if (segments > most.segments) return { ...broken, forked };
+  const segments = from.varint();
+  if (segments > limits.segments) return { ...malformed, forked };
   for (let i = 0; i < segments; i++) {
     const segment = readSegment(from);
-    if (segment === null || segment.count > most.operations) return { added, forked, refused, bytes: true };
+    if (segment === null || segment.count > limits.operations) return { added, forked, refused, bytes: true };
     const taken = scope.take(segment, now);
     if (!taken.ok) refused.push({ log: taken.log, reason: taken.reason });
     else {
@@ -262,35 +262,35 @@ export function takeDelta(scope: Scope, delta: Uint8Array, now: number, most: Po
       forked ||= taken.forked;
     }
   }
-  return { added, forked, refused, bytes: from.bad || from.at !== from.end };
+  return { added, forked, refused, bytes: from.failed || from.at !== from.end };
 }
 
 /**
  * Splits a delta into pieces of about `bytesMax` that can be applied one by one. Segments are not split, and there is always at
  * least one piece.
  */
-export function cutDelta(
+export function splitDelta(
   delta: Uint8Array,
   bytesMax: number,
 ): { readonly pieces: readonly Uint8Array[]; readonly operations: number } {
   if (delta[0] === PAYLOADS) return { pieces: [delta], operations: 0 };
   const from = new ByteReader(delta, 1);
-  const proofs = Array.from({ length: from.whole() }, () => from.raw(from.whole()));
+  const proofs = Array.from({ length: from.varint() }, () => from.raw(from.varint()));
   const pieces: Uint8Array[] = [];
   let [segments, bytes, operations] = [[] as Segment[], 0, 0];
-  const cut = (): void => {
+  const endPiece = (): void => {
     pieces.push(writeDelta(proofs.splice(0), segments));
     [segments, bytes] = [[], 0];
   };
-  for (let left = from.whole(); left > 0; left--) {
+  for (let left = from.varint(); left > 0; left--) {
     const segment = readSegment(from)!;
     const weight = segment.bytes.length + SIGNATURE_WEIGHT;
-    if (bytes > 0 && bytes + weight > bytesMax) cut();
+    if (bytes > 0 && bytes + weight > bytesMax) endPiece();
     segments.push(segment);
     bytes += weight;
     operations += segment.count;
   }
-  if (segments.length > 0 || pieces.length === 0) cut();
+  if (segments.length > 0 || pieces.length === 0) endPiece();
   return { pieces, operations };
 }
 
@@ -307,9 +307,9 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
     if (!decoded.ok || log.folded < log.foldable) logs.add(log);
     if (differ.size === 0) continue;
     for (let at = log.base; at < log.base + log.records.length; at++) {
-      const record = scope.fold.record(dotOf(log.index, at));
+      const record = scope.fold.record(makeDot(log.index, at));
       if (record === null || !differ.has(record.low)) continue;
-      for (let i = 0; i < record.live.length; i += 2) logs.add(scope.logs[Math.floor(record.live[i]! / DOT_LOG)]!);
+      for (let i = 0; i < record.live.length; i += 2) logs.add(scope.logs[Math.floor(record.live[i]! / DOTS_PER_LOG)]!);
     }
     yield log.records.length + 1;
   }
@@ -324,7 +324,7 @@ export function* compareStates(scope: Scope, cells: Uint8Array): Generator<numbe
  * Either the sender forged the data, or the log has forked and the whole log will prove it. Send this only once per exchange,
  * because a forger would fail again.
  */
-export function askAgain(scope: Scope, { refused }: DeltaTaken): Uint8Array | null {
+export function requestWholeLogs(scope: Scope, { refused }: DeltaResult): Uint8Array | null {
   const entries: Entry[] = [];
   for (const { log: name, reason } of refused) {
     const log = reason === 'signature' || reason === 'bytes' ? scope.log(name) : null;
@@ -333,23 +333,23 @@ export function askAgain(scope: Scope, { refused }: DeltaTaken): Uint8Array | nu
   return entries.length === 0 ? null : writeEntries(entries);
 }
 
-/** Encodes all signed operations and fork proofs as one delta, from which `takeDelta` can rebuild the scope. */
+/** Encodes all signed operations and fork proofs as one delta, from which `applyDelta` can rebuild the scope. */
 export function wholeDelta(scope: Scope): Uint8Array {
   const segments = scope.logs.flatMap((each) => each.segments(0, Infinity));
   return writeDelta([...scope.forks.values()], segments);
 }
 
 function writeDelta(proofs: readonly Uint8Array[], segments: readonly Segment[]): Uint8Array {
-  return withWriter((to) => {
-    to.byte(VERSION);
-    to.whole(proofs.length);
+  return withWriter((writer) => {
+    writer.byte(VERSION);
+    writer.varint(proofs.length);
     for (const proof of proofs) {
-      to.whole(proof.length);
-      to.raw(proof);
+      writer.varint(proof.length);
+      writer.raw(proof);
     }
-    to.whole(segments.length);
-    for (const segment of segments) writeSegment(to, segment);
-    return to.taken();
+    writer.varint(segments.length);
+    for (const segment of segments) writeSegment(writer, segment);
+    return writer.toBytes();
   });
 }
 
@@ -371,63 +371,63 @@ function writeWants(wants: {
   readonly logs: readonly Log[];
   readonly digests: readonly (readonly [number, number])[];
 }): Uint8Array {
-  return withWriter((to) => {
-    to.byte(wants.all ? ALL : 0);
-    to.whole(wants.logs.length);
+  return withWriter((writer) => {
+    writer.byte(wants.all ? ALL : 0);
+    writer.varint(wants.logs.length);
     for (const log of wants.logs) {
-      writeEntry(to, { low: log.low, high: log.high, length: log.signed, frozen: log.frozenAt !== null });
-      if (wants.all) word(to, log.frozenAt ?? (log.signed === 0 ? 0 : log.lowAt(log.signed - 1)));
+      writeEntry(writer, { low: log.low, high: log.high, length: log.signed, frozen: log.frozenAt !== null });
+      if (wants.all) writeInt32(writer, log.frozenAt ?? (log.signed === 0 ? 0 : log.lowAt(log.signed - 1)));
     }
-    to.whole(wants.digests.length);
+    writer.varint(wants.digests.length);
     for (const [low, high] of wants.digests) {
-      word(to, low);
-      word(to, high);
+      writeInt32(writer, low);
+      writeInt32(writer, high);
     }
-    return to.taken();
+    return writer.toBytes();
   });
 }
 
 function writeEntries(entries: readonly Entry[]): Uint8Array {
-  return withWriter((to) => {
-    to.byte(0);
-    to.whole(entries.length);
-    for (const each of entries) writeEntry(to, each);
-    to.whole(0);
-    return to.taken();
+  return withWriter((writer) => {
+    writer.byte(0);
+    writer.varint(entries.length);
+    for (const each of entries) writeEntry(writer, each);
+    writer.varint(0);
+    return writer.toBytes();
   });
 }
 
-function writeEntry(to: ByteWriter, { low, high, length, frozen }: Entry): void {
-  word(to, low);
-  word(to, high);
-  to.whole(length * 2 + (frozen ? 1 : 0));
+function writeEntry(writer: ByteWriter, { low, high, length, frozen }: Entry): void {
+  writeInt32(writer, low);
+  writeInt32(writer, high);
+  writer.varint(length * 2 + (frozen ? 1 : 0));
 }
 
 function readWants(bytes: Uint8Array): Wants | null {
   const from = new ByteReader(bytes);
   const flags = from.byte();
-  const count = from.whole();
+  const count = from.varint();
   if (flags > ALL || count > from.end - from.at) return null;
   const entries: Wants['entries'][number][] = [];
-  for (let i = 0; i < count && !from.bad; i++) {
-    const [low, high, length] = [readWord(from), readWord(from), from.whole()];
-    const head = flags === ALL ? readWord(from) : null;
+  for (let i = 0; i < count && !from.failed; i++) {
+    const [low, high, length] = [readInt32(from), readInt32(from), from.varint()];
+    const head = flags === ALL ? readInt32(from) : null;
     entries.push({ low, high, length: Math.floor(length / 2), frozen: length % 2 === 1, head });
   }
   const digests: (readonly [number, number])[] = [];
-  const others = from.whole();
+  const others = from.varint();
   if (others > from.end - from.at) return null;
-  for (let i = 0; i < others && !from.bad; i++) digests.push([readWord(from), readWord(from)]);
-  return from.bad || from.at !== from.end ? null : { all: flags === ALL, entries, digests };
+  for (let i = 0; i < others && !from.failed; i++) digests.push([readInt32(from), readInt32(from)]);
+  return from.failed || from.at !== from.end ? null : { all: flags === ALL, entries, digests };
 }
 
-function word(to: ByteWriter, value: number): void {
-  to.byte(value >>> 24);
-  to.byte((value >>> 16) & 255);
-  to.byte((value >>> 8) & 255);
-  to.byte(value & 255);
+function writeInt32(writer: ByteWriter, value: number): void {
+  writer.byte(value >>> 24);
+  writer.byte((value >>> 16) & 255);
+  writer.byte((value >>> 8) & 255);
+  writer.byte(value & 255);
 }
 
-function readWord(from: ByteReader): number {
+function readInt32(from: ByteReader): number {
   return (from.byte() << 24) | (from.byte() << 16) | (from.byte() << 8) | from.byte();
 }

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { memory } from '../../../core/contracts/index.ts';
 import { redact } from './redact.ts';
 
-const engram = (more: Partial<memory.SharedEngram>): memory.SharedEngram => ({
+const entry = (more: Partial<memory.SharedEngram>): memory.SharedEngram => ({
   id: '0123456789abcdef.0',
   scope: 'agent/ann',
   type: 'semantic',
@@ -17,7 +17,7 @@ const engram = (more: Partial<memory.SharedEngram>): memory.SharedEngram => ({
   authority: 1000,
   ...more,
 });
-const cleaned = (text: string, words: string[], personal = false) => redact(engram({ text }), { redact: words, personal }).text;
+const cleaned = (text: string, words: string[], personal = false) => redact(entry({ text }), { redact: words, personal }).text;
 
 it.each([
   ['Zorblax', 'ZORBLAX'],
@@ -54,7 +54,7 @@ it('keeps the end of a text that the markers would make too long', () => {
 it('removes the word from every field', () => {
   const word = 'Zorblax';
   const copy = redact(
-    engram({
+    entry({
       scope: 'collective/zorblax~0123456789abcdef',
       author: 'agent:test/zorblax',
       text: word,

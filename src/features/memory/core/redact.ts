@@ -4,9 +4,9 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 
-const GONE = '[redacted]';
+const MARKER = '[redacted]';
 /** Used where the long marker would make a field exceed its limit. */
-const GONE_SHORT = '█';
+const SHORT_MARKER = '█';
 /** Patterns of personal data. All repetitions are bounded, so that matching takes linear time. */
 const PERSONAL = [
   /[\p{L}\p{N}._%+-]{1,64}@[\p{L}\p{N}.-]{1,255}/gu, // email addresses
@@ -20,46 +20,46 @@ const IGNORED = /[\p{M}\p{Default_Ignorable_Code_Point}]/gu;
 type Span = readonly [start: number, end: number];
 
 /** Normalized text for matching. `starts` and `ends` map each of its code units to a span of the original. */
-interface Folded {
+interface NormalizedText {
   readonly text: string;
   readonly starts: readonly number[];
   readonly ends: readonly number[];
 }
 
 /** Returns the fields of a memory that may be shared with another agent. */
-export function sharedForm(engram: memory.EngramRecord): memory.SharedEngram {
-  const { id, scope, type, text, subject, relation, object, author, status, confidence, authority, document } = engram;
-  const { validFrom, validTo, tags, links, events } = engram;
-  const said = { type, text, subject, relation, object, author, status, confidence, authority, validFrom, validTo };
+export function sharedForm(entry: memory.EngramRecord): memory.SharedEngram {
+  const { id, scope, type, text, subject, relation, object, author, status, confidence, authority, document } = entry;
+  const { validFrom, validTo, tags, links, events } = entry;
+  const content = { type, text, subject, relation, object, author, status, confidence, authority, validFrom, validTo };
   const more = { tags: [...tags], links: [...links], events: [...events], ...(document === null ? {} : { document }) };
-  return { id, scope: scope.startsWith('instance/') ? 'instance' : scope, ...said, ...more };
+  return { id, scope: scope.startsWith('instance/') ? 'instance' : scope, ...content, ...more };
 }
 
 export function redact(
-  engram: memory.SharedEngram,
+  entry: memory.SharedEngram,
   { drop = [], redact: words = [], personal = false }: memory.Transform,
 ): memory.SharedEngram {
-  const wanted = words.map((word) => ({ word, folded: fold(word).text.trim() }));
+  const wanted = words.map((word) => ({ word, folded: normalizeForMatching(word).text.trim() }));
   const replaces = words.length > 0 || personal;
   const clean = (text: string, limit: number): string => {
-    const spans = replaces ? spansIn(text, wanted, personal) : [];
-    const marked = replaced(text, spans, GONE);
-    return marked.length <= limit ? marked : replaced(text, spans, GONE_SHORT);
+    const spans = replaces ? findSpans(text, wanted, personal) : [];
+    const marked = replaceSpans(text, spans, MARKER);
+    return marked.length <= limit ? marked : replaceSpans(text, spans, SHORT_MARKER);
   };
   const orNull = (field: 'subject' | 'relation' | 'object', limit: number): string | null => {
-    const value = engram[field];
+    const value = entry[field];
     return value === null || drop.includes(field) ? null : clean(value, limit);
   };
   // Scope and author names are checked only for the given words, because the key in a federation's name can look like a telephone
   // number.
-  const names = (text: string): boolean => spansIn(text, wanted, false).length > 0;
-  const { document, ...rest } = engram;
-  const { scope, author, tags, links = [], events = [] } = engram;
+  const hasRedactedWord = (text: string): boolean => findSpans(text, wanted, false).length > 0;
+  const { document, ...rest } = entry;
+  const { scope, author, tags, links = [], events = [] } = entry;
   return {
     ...rest,
     ...(document !== undefined && !replaces && !drop.includes('document') ? { document } : {}),
-    scope: names(scope) ? /^[a-z]+/.exec(scope)![0] : scope,
-    text: clean(engram.text, memory.TEXT_CHARS_MAX),
+    scope: hasRedactedWord(scope) ? /^[a-z]+/.exec(scope)![0] : scope,
+    text: clean(entry.text, memory.TEXT_CHARS_MAX),
     subject: orNull('subject', 200),
     relation: orNull('relation', 128),
     object: orNull('object', 200),
@@ -68,22 +68,22 @@ export function redact(
     events: drop.includes('events')
       ? []
       : events.map(({ id, at, text }) => ({ id: clean(id, 128), at, text: clean(text, 4096) })),
-    author: drop.includes('author') || names(author) ? 'nobody' : author,
+    author: drop.includes('author') || hasRedactedWord(author) ? 'nobody' : author,
   };
 }
 
 /**
  * Returns the sorted spans to redact. All are found before any is replaced, so that one replacement cannot hide another match.
  */
-function spansIn(text: string, wanted: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
-  const { text: plain, starts, ends } = fold(text);
+function findSpans(text: string, wanted: readonly { word: string; folded: string }[], personal: boolean): readonly Span[] {
+  const { text: plain, starts, ends } = normalizeForMatching(text);
   const spans: Span[] = [];
   const add = (at: number, length: number): void => void spans.push([starts[at]!, ends[at + length - 1]!]);
   for (const { word, folded } of wanted) {
     if (folded === '') for (const at of positions(text, word)) spans.push([at, at + word.length]);
     else for (const at of positions(plain, folded)) add(at, folded.length);
   }
-  for (const form of personal ? PERSONAL : []) for (const found of plain.matchAll(form)) add(found.index, found[0].length);
+  for (const pattern of personal ? PERSONAL : []) for (const found of plain.matchAll(pattern)) add(found.index, found[0].length);
   return spans.toSorted((a, b) => a[0] - b[0]);
 }
 
@@ -92,7 +92,7 @@ function* positions(text: string, part: string): Iterable<number> {
   for (let at = text.indexOf(part); at !== -1; at = text.indexOf(part, at + 1)) yield at;
 }
 
-function replaced(text: string, spans: readonly Span[], marker: string): string {
+function replaceSpans(text: string, spans: readonly Span[], marker: string): string {
   let [out, at] = ['', 0];
   for (const [start, end] of spans) {
     if (start >= at) out += text.slice(at, start) + marker;
@@ -102,13 +102,13 @@ function replaced(text: string, spans: readonly Span[], marker: string): string 
 }
 
 /** Normalizes case, accents, compatibility forms, invisible characters, quotes, dashes and whitespace. */
-function fold(original: string): Folded {
+function normalizeForMatching(original: string): NormalizedText {
   const units: string[] = [];
   const starts: number[] = [];
   const ends: number[] = [];
   let at = 0;
   for (const character of original) {
-    const plain = foldCharacter(character);
+    const plain = normalizeCharacter(character);
     const end = at + character.length;
     if (plain === '' || (plain === ' ' && units.at(-1) === ' ')) ends.fill(end, -1);
     else {
@@ -123,7 +123,7 @@ function fold(original: string): Folded {
   return { text: units.join(''), starts, ends };
 }
 
-function foldCharacter(character: string): string {
+function normalizeCharacter(character: string): string {
   if (character > ' ' && character <= '~') return character.toLowerCase();
   // Convert through upper case, so that ß equals ss and both forms of sigma are equal.
   const plain = character.normalize('NFKD').toLowerCase().toUpperCase().toLowerCase().replaceAll(IGNORED, '');

@@ -8,8 +8,8 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { concat, hex, type Json, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
 import type { RowWrite, SharedRow } from '../../../core/contracts/memory-rows.ts';
-import { wholeOf } from './access.ts';
-import type { EngramScope } from './engram-scope.ts';
+import { baseScopeName } from './access.ts';
+import type { EntryScope } from './engram-scope.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import { type Log, readSegment, type Segment, writeSegment } from './log.ts';
 import { KINDS, type LogName, OperationReader } from './operation.ts';
@@ -70,13 +70,13 @@ export class RelayIndex {
    * Applies rows in version order, and yields the cost of each step. `turn.at` is the current turn.
    * @throws BadRow
    */
-  *take(rows: readonly SharedRow[], turn: { readonly at: RelayTurn }): Generator<number, void> {
+  *apply(rows: readonly SharedRow[], turn: { readonly at: RelayTurn }): Generator<number, void> {
     for (const row of rows) {
       const from = new ByteReader(row.bytes);
       const kind = from.byte();
-      const name = String.fromCodePoint(...from.raw(from.whole()));
-      if (from.bad || (kind !== SEGMENT && kind !== SNAPSHOT)) throw new BadRow(`row ${row.key} has an unknown format`);
-      if (!this.shares(name, turn.at)) continue;
+      const name = String.fromCodePoint(...from.raw(from.varint()));
+      if (from.failed || (kind !== SEGMENT && kind !== SNAPSHOT)) throw new BadRow(`row ${row.key} has an unknown format`);
+      if (!this.isShared(name, turn.at)) continue;
       if (kind === SNAPSHOT) {
         yield* this.#takeSnapshot(name, row.bytes.subarray(from.at), turn);
         continue;
@@ -88,16 +88,16 @@ export class RelayIndex {
   }
 
   /** Whether a scope syncs through the store. Scopes that are restricted to a region or belong to a federation never do. */
-  shares(name: string, { scopes }: RelayTurn): boolean {
+  isShared(name: string, { scopes }: RelayTurn): boolean {
     const { region, members } = scopes.settings(name);
-    return region === null && members === null && this.#selects(wholeOf(name));
+    return region === null && members === null && this.#selects(baseScopeName(name));
   }
 
   /** Whether the store has the operation that created this memory. */
   has(id: string, { scopes }: RelayTurn): boolean {
-    const held = scopes.of(id);
-    const log = held?.scope.logOf(id.slice(0, 16)) ?? null;
-    return log !== null && this.#logOf(held!.name, log.name).length > Number.parseInt(id.slice(17), 36);
+    const held = scopes.findByEntryId(id);
+    const log = held?.scope.logByTag(id.slice(0, 16)) ?? null;
+    return log !== null && this.#storedLog(held!.name, log.name).length > Number.parseInt(id.slice(17), 36);
   }
 
   /**
@@ -105,26 +105,26 @@ export class RelayIndex {
    * for the missing text.
    */
   outgoing(turn: RelayTurn): Outgoing {
-    const held = [...turn.scopes.names()].flatMap((name) => (this.shares(name, turn) ? (turn.scopes.get(name) ?? []) : []));
-    const whole = held.find((each) => this.#needsSnapshot(each));
-    if (whole !== undefined) return { rows: this.#replacement(whole), isExclusive: true, hasMore: true };
+    const held = [...turn.scopes.names()].flatMap((name) => (this.isShared(name, turn) ? (turn.scopes.get(name) ?? []) : []));
+    const toSnapshot = held.find((each) => this.#needsSnapshot(each));
+    if (toSnapshot !== undefined) return { rows: this.#snapshotRows(toSnapshot), isExclusive: true, hasMore: true };
     const rows: RowWrite[] = [];
     let bytes = 0;
     for (const { name, scope } of held) {
       for (const log of scope.logs) {
-        for (const row of segmentRows(name, log, this.#logOf(name, log.name).length, 0)) {
+        for (const row of segmentRows(name, log, this.#storedLog(name, log.name).length, 0)) {
           if (bytes > BATCH_BYTES) return { rows, isExclusive: false, hasMore: true };
           rows.push(row);
           bytes += row.bytes!.length;
         }
       }
     }
-    for (const { name, scope } of held) for (const log of scope.logs) for (const row of this.#erased(name, log)) rows.push(row);
+    for (const { name, scope } of held) for (const log of scope.logs) for (const row of this.#rewrittenRows(name, log)) rows.push(row);
     return { rows, isExclusive: false, hasMore: false };
   }
 
   *#takeSegment(name: string, row: SharedRow, segment: Segment, turn: { readonly at: RelayTurn }): Generator<number, void> {
-    const stored = this.#logOf(name, segment.name);
+    const stored = this.#storedLog(name, segment.name);
     if (segment.from > stored.length) {
       const others = stored.waiting.get(segment.from) ?? [];
       stored.waiting.set(segment.from, [...others.filter((each) => each.row.key !== row.key), { row, segment }]);
@@ -149,49 +149,49 @@ export class RelayIndex {
 
   *#takeSnapshot(name: string, bytes: Uint8Array, turn: { readonly at: RelayTurn }): Generator<number, void> {
     const older = admit(name, [], turn.at);
-    const cuts = yield* readSnapshot([bytes], older.scope, true);
-    if (cuts === null) throw new BadRow(`the snapshot of ${name} is damaged`);
-    const names = cuts.map((cut) => cut.name);
+    const compactedLogs = yield* readSnapshot([bytes], older.scope, true);
+    if (compactedLogs === null) throw new BadRow(`the snapshot of ${name} is damaged`);
+    const names = compactedLogs.map((compacted) => compacted.name);
     admit(name, names, turn.at);
     const { scopes } = turn.at;
-    const next = scopes.arriving(name);
+    const next = scopes.createNextGeneration(name);
     const put = (table: string, key: string, value: Json | null): void => turn.at.out.put(table, key, value);
     const save = (): void => next.logs.save((key, value) => put('log', key, value), 1);
-    const { outcome, erased } = yield* mergeSnapshot(cuts, older.scope, next.scope, turn.at.now, save);
+    const { outcome, erased } = yield* mergeSnapshot(compactedLogs, older.scope, next.scope, turn.at.now, save);
     if (outcome === 'merged') {
       const before = scopes.replace(name, next, turn.at);
       turn.at.replaced(name);
-      for (const _ of scopes.tidy(before, put)) yield RECORD_COST;
-      while (next.behind) yield Infinity;
+      for (const _ of scopes.cleanUpReplaced(before, put)) yield RECORD_COST;
+      while (next.hasStaleEntries) yield Infinity;
       if (erased) put(memory.ERASED_TABLE, hex(next.scope.hash.subarray(0, 8)), name);
-    } else for (const _ of next.logs.forget((key) => put('log', key, null))) yield RECORD_COST;
+    } else for (const _ of next.logs.dropAll((key) => put('log', key, null))) yield RECORD_COST;
     if (outcome === 'forged') throw new BadRow(`the snapshot of ${name} contradicts what its authors signed`);
-    this.#stored.set(name, { logs: new Map(), isCompacted: cuts.length > 0 });
-    for (const cut of cuts) this.#logOf(name, cut.name).length = cut.mark.length;
+    this.#stored.set(name, { logs: new Map(), isCompacted: compactedLogs.length > 0 });
+    for (const compacted of compactedLogs) this.#storedLog(name, compacted.name).length = compacted.mark.length;
   }
 
   /**
    * Whether the scope must be written as a snapshot. Compacted operations cannot be written as segments, either to add them or to
    * remove their text.
    */
-  #needsSnapshot({ name, scope }: EngramScope): boolean {
-    const lengthOf = (log: Log): number => this.#logOf(name, log.name).length;
-    if (scope.logs.some((log) => log.base > lengthOf(log))) return true;
-    const isCompacted = this.#scopeOf(name).isCompacted || scope.logs.some(({ base }) => base > 0);
-    return isCompacted && scope.logs.some((log) => erases(log, lengthOf(log)) || this.#staleRows(name, log).length > 0);
+  #needsSnapshot({ name, scope }: EntryScope): boolean {
+    const storedLength = (log: Log): number => this.#storedLog(name, log.name).length;
+    if (scope.logs.some((log) => log.base > storedLength(log))) return true;
+    const isCompacted = this.#storedScope(name).isCompacted || scope.logs.some(({ base }) => base > 0);
+    return isCompacted && scope.logs.some((log) => hasEraseOperation(log, storedLength(log)) || this.#staleRows(name, log).length > 0);
   }
 
-  #replacement({ name, scope }: EngramScope): RowWrite[] {
-    const snapshot = { key: sha256Hex(name), bytes: rowBytes(SNAPSHOT, name, snapshotOf(scope)), expected: null };
+  #snapshotRows({ name, scope }: EntryScope): RowWrite[] {
+    const snapshot = { key: sha256Hex(name), bytes: rowBytes(SNAPSHOT, name, encodeSnapshot(scope)), expected: null };
     const rows = [snapshot, ...scope.logs.flatMap((log) => Array.from(segmentRows(name, log, log.base, null)))];
     const kept = new Set(rows.map(({ key }) => key));
-    const old = [...this.#scopeOf(name).logs.values()].flatMap(({ rows: placed, waiting }) =>
+    const old = [...this.#storedScope(name).logs.values()].flatMap(({ rows: placed, waiting }) =>
       Array.from(placed.keys()).concat([...waiting.values()].flat().map(({ row }) => row.key)),
     );
     return [...rows, ...old.filter((key) => !kept.has(key)).map((key) => ({ key, bytes: null, expected: null }))];
   }
 
-  #erased(name: string, log: Log): RowWrite[] {
+  #rewrittenRows(name: string, log: Log): RowWrite[] {
     return this.#staleRows(name, log).map(([key, { from, to, signature, version }]) => ({
       key,
       bytes: segmentBytes(name, log.between(from, to, signature)),
@@ -201,7 +201,7 @@ export class RelayIndex {
 
   /** Returns the stored rows that contain text which this replica has erased. */
   #staleRows(name: string, log: Log): [string, StoredSegment][] {
-    const stored = this.#logOf(name, log.name);
+    const stored = this.#storedLog(name, log.name);
     if (log.stripped.size === stored.clean) return [];
     const stale = [...stored.rows].filter(([, { from, to, stripped }]) => {
       let count = 0;
@@ -212,14 +212,14 @@ export class RelayIndex {
     return stale;
   }
 
-  #scopeOf(name: string): StoredScope {
+  #storedScope(name: string): StoredScope {
     const stored = this.#stored.get(name) ?? { logs: new Map(), isCompacted: false };
     this.#stored.set(name, stored);
     return stored;
   }
 
-  #logOf(name: string, log: LogName): StoredLog {
-    const [{ logs }, key] = [this.#scopeOf(name), keyOf(log)];
+  #storedLog(name: string, log: LogName): StoredLog {
+    const [{ logs }, key] = [this.#storedScope(name), logKey(log)];
     const stored = logs.get(key) ?? { length: 0, rows: new Map(), waiting: new Map(), clean: 0 };
     logs.set(key, stored);
     return stored;
@@ -227,30 +227,30 @@ export class RelayIndex {
 }
 
 /** Configures the scope to sync through a shared store, adds the authors of these logs to it, and returns it. */
-function admit(name: string, logs: readonly LogName[], { scopes, now, out }: RelayTurn): EngramScope {
+function admit(name: string, logs: readonly LogName[], { scopes, now, out }: RelayTurn): EntryScope {
   const settings = scopes.settings(name);
   const { authors = [] } = settings;
   const own = hex(scopes.keys.publicKey);
   const added = logs.map(({ author }) => hex(author)).filter((key) => key !== own && !authors.includes(key));
   if (settings.isRelayed !== true || (added.length > 0 && authors.length < AUTHORS_MAX)) {
     const all = [...authors, ...[...new Set(added)].slice(0, Math.max(0, AUTHORS_MAX - authors.length))];
-    scopes.configure(wholeOf(name), { ...settings, isRelayed: true, authors: all }, now, out);
+    scopes.configure(baseScopeName(name), { ...settings, isRelayed: true, authors: all }, now, out);
   }
-  return scopes.use(name, out);
+  return scopes.getForWrite(name, out);
 }
 
 function* segmentRows(name: string, log: Log, start: number, expected: 0 | null): Generator<RowWrite, void> {
   for (let from = start; from < log.signed;) {
     const segment = log.segment(from, SEGMENT_BYTES);
     if (segment === null) return;
-    const key = sha256Hex(`${name} ${keyOf(log.name)} ${from} ${segment.count}`);
+    const key = sha256Hex(`${name} ${logKey(log.name)} ${from} ${segment.count}`);
     yield { key, bytes: segmentBytes(name, segment), expected };
     from += segment.count;
   }
 }
 
 /** Whether the log has a signed erase operation at or after `from`. */
-function erases(log: Log, from: number): boolean {
+function hasEraseOperation(log: Log, from: number): boolean {
   const operation = new OperationReader();
   for (let sequence = from; sequence < log.signed; sequence++) {
     log.read(sequence, operation);
@@ -259,30 +259,30 @@ function erases(log: Log, from: number): boolean {
   return false;
 }
 
-function snapshotOf(scope: Scope): Uint8Array {
-  const [snapshot, to] = [new Snapshot(scope), new ByteWriter()];
+function encodeSnapshot(scope: Scope): Uint8Array {
+  const [snapshot, writer] = [new Snapshot(scope), new ByteWriter()];
   for (let part = 0; ; part++) {
     const { bytes, last } = snapshot.part(part);
-    to.raw(bytes);
-    if (last) return to.taken();
+    writer.raw(bytes);
+    if (last) return writer.toBytes();
   }
 }
 
 function segmentBytes(name: string, segment: Segment): Uint8Array {
   const to = new ByteWriter();
   writeSegment(to, segment);
-  return rowBytes(SEGMENT, name, to.taken());
+  return rowBytes(SEGMENT, name, to.toBytes());
 }
 
 /** Encodes a row. Scope names are ASCII, so their length in characters and bytes is the same. */
 function rowBytes(kind: number, name: string, content: Uint8Array): Uint8Array {
   const to = new ByteWriter();
   to.byte(kind);
-  to.whole(name.length);
+  to.varint(name.length);
   to.raw(utf8(name));
-  return concat(to.taken(), content);
+  return concat(to.toBytes(), content);
 }
 
-function keyOf({ author, epoch }: LogName): string {
+function logKey({ author, epoch }: LogName): string {
   return `${hex(author)}/${epoch}`;
 }

@@ -8,8 +8,8 @@ import { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, type Envelope, Type } from '../../../core/protocol/index.ts';
-import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
-import type { Scopes } from './scopes.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import type { ScopeRegistry } from './scopes.ts';
 
 const CLAIM_TABLE = 'claim';
 
@@ -21,7 +21,7 @@ export const RelayIntent: Contract<{ job: number }> = defineContract(
 );
 
 export interface RelayTurn extends Turn {
-  readonly scopes: Scopes;
+  readonly scopes: ScopeRegistry;
   /** The pending claims, by memory id. */
   readonly claims: ReadonlyMap<string, string>;
   dropClaim(id: string): void;
@@ -35,15 +35,15 @@ export interface RelayJobs {
   run(job: number, turn: RelayTurn): void;
 }
 
-export class Relay implements Part {
+export class Relay implements MemoryPart {
   readonly name = 'relay';
-  readonly handles: readonly Handling[] = [on(RelayIntent, ({ job }, heard) => this.#run(job, heard))];
-  readonly #scopes: Scopes;
+  readonly handles: readonly MessageHandler[] = [on(RelayIntent, ({ job }, incoming) => this.#run(job, incoming))];
+  readonly #scopes: ScopeRegistry;
   readonly #jobs: RelayJobs;
   readonly #replaced: (scope: string, turn: Turn) => void;
   readonly #claims: Map<string, string> = new Map();
 
-  constructor(scopes: Scopes, jobs: RelayJobs, replaced: (scope: string, turn: Turn) => void) {
+  constructor(scopes: ScopeRegistry, jobs: RelayJobs, replaced: (scope: string, turn: Turn) => void) {
     [this.#scopes, this.#jobs, this.#replaced] = [scopes, jobs, replaced];
   }
 
@@ -55,20 +55,20 @@ export class Relay implements Part {
    * Stores a claim in the same commit as its memory, so that a replica can find out even after a crash that another one used the
    * key first.
    */
-  answered({ type, id, source, idempotencyKey }: Envelope, answer: memory.MemoryAnswer, { out }: Turn): void {
+  recordClaim({ type, id, source, idempotencyKey }: Envelope, answer: memory.MemoryAnswer, { out }: Turn): void {
     if (!this.#jobs.deduplicates || type !== memory.LearnIntent.type || idempotencyKey === id || !answer.ok) return;
     const key = claimKey(source, idempotencyKey);
     this.#claims.set(answer.id!, key);
     out.put(CLAIM_TABLE, answer.id!, key);
   }
 
-  #run(job: number, heard: Heard): memory.MemoryAnswer {
-    const { speaker, now, ctx, out } = heard;
-    if (!speaker.operator) return no('denied', `${speaker.name} may not sync with a shared store: only an operator may`);
+  #run(job: number, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, now, ctx, out } = incoming;
+    if (!requester.operator) return errorAnswer('denied', `${requester.name} may not sync with a shared store: only an operator may`);
     const dropClaim = (id: string): void => {
       if (this.#claims.delete(id)) out.put(CLAIM_TABLE, id, null);
     };
-    const replaced = (scope: string): void => this.#replaced(scope, heard);
+    const replaced = (scope: string): void => this.#replaced(scope, incoming);
     this.#jobs.run(job, { now, ctx, out, scopes: this.#scopes, claims: this.#claims, dropClaim, replaced });
     return { ok: true };
   }

@@ -12,35 +12,35 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
-import { isLocal, mayHold, mayRead } from './access.ts';
+import { isInstanceScope, mayHold, mayRead } from './access.ts';
 import type { MemoryConfig } from './config.ts';
-import { Cut } from './cut.ts';
-import { dotOfId } from './engram.ts';
-import { DOT_LOG } from './live-record.ts';
+import { Compaction } from './cut.ts';
+import { parseEntryId } from './engram.ts';
+import { DOTS_PER_LOG } from './live-record.ts';
 import { isRepaired, repairForks } from './fork-repair.ts';
 import { ByteReader, withWriter } from './lanes.ts';
 import type { Log } from './log.ts';
-import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
-import type { Scopes } from './scopes.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import type { ScopeRegistry } from './scopes.ts';
 import type { SyncResult } from './session.ts';
-import { placed } from './placement.ts';
+import { rankHosts } from './placement.ts';
 import { SNAPSHOT_TABLE, SnapshotTransfers, type Transfer } from './snapshot-transfers.ts';
-import type { Syncs } from './syncs.ts';
+import type { PeerSync } from './syncs.ts';
 
-const SOON: Millis = 20;
-const PATIENCE: Millis = 30_000;
-const CUT_MIN = 1024; // a compaction starts only when this many operations are eligible
-const CUT_MAX = 256; // operations per compaction, but at least one log; the kept ones are copied and stored in one turn
-const CUT_STEP = 400; // operations read per turn, in well under a millisecond
+const COMPACTION_DELAY_MS: Millis = 20;
+const BARRIER_TIMEOUT_MS: Millis = 30_000;
+const COMPACTION_MIN = 1024; // a compaction starts only when this many operations are eligible
+const COMPACTION_BATCH = 256; // operations per compaction, but at least one log; the kept ones are copied and stored in one turn
+const COMPACTION_STEP = 400; // operations read per turn, in well under a millisecond
 const DAY: Millis = 86_400_000;
 const HEADS_MAX = 4000; // log heads per message
-const TOLD_MAX = 16; // scopes whose heads are announced per turn, or fewer if they have many replicas
+const ANNOUNCEMENTS_PER_TURN = 16; // scopes whose heads are announced per turn, or fewer if they have many replicas
 /** By peer and scope, the log lengths that the peer is known to have. */
-const HELD_TABLE = 'held';
-const HELD_BYTES_MAX = 180_000; // stays below a record's size limit in base64; a longer list is kept only in RAM
+const PEER_LENGTHS_TABLE = 'held';
+const PEER_LENGTHS_BYTES_MAX = 180_000; // stays below a record's size limit in base64; a longer list is kept only in RAM
 
 /** A peer's announcement that it has more of a log than this host. */
-interface Claim {
+interface AnnouncedLog {
   readonly peer: string;
   readonly scope: string;
   /** The log's tag: the prefix of its memories' ids. */
@@ -50,10 +50,10 @@ interface Claim {
   /** How many syncs with the peer have ended since the announcement without delivering the operations. */
   barren: number;
 }
-const BARREN_MAX = 2; // such syncs before the peer is reported; one may have ended before it had the operations itself
+const EMPTY_SYNCS_MAX = 2; // such syncs before the peer is reported; one may have ended before it had the operations itself
 
 /** A problem with a peer or an author, reported to this host's operator. */
-export interface Trouble {
+export interface ReplicaProblem {
   /**
    * - `withheld`: a peer announces operations but does not send them.
    * - `over-quota`: an author wrote more than the quota allows.
@@ -76,75 +76,75 @@ interface Barrier {
   readonly done: (reached: boolean, held: number, of: number, turn: Turn) => void;
 }
 
-export class Replicas implements Part {
+export class Replicas implements MemoryPart {
   readonly name = 'replica';
-  readonly #scopes: Scopes;
+  readonly #scopes: ScopeRegistry;
   readonly #config: MemoryConfig;
-  readonly #syncs: Syncs;
+  readonly #syncs: PeerSync;
   /** By scope and peer, the length of each log when the two replicas were last equal. */
-  readonly #equal: Map<string, Map<string, Uint32Array>> = new Map();
+  readonly #peerLengths: Map<string, Map<string, Uint32Array>> = new Map();
   readonly #barriers: Map<string, Barrier> = new Map();
   /** Running compactions by scope. Null means that one is scheduled to start. */
-  readonly #cuts: Map<string, Cut | null> = new Map();
-  /** Scopes whose compaction has started and continues in further batches, even below `CUT_MIN`. */
-  readonly #cutting: Set<string> = new Set();
+  readonly #compactions: Map<string, Compaction | null> = new Map();
+  /** Scopes whose compaction has started and continues in further batches, even below `COMPACTION_MIN`. */
+  readonly #continuing: Set<string> = new Set();
   /** By scope, an enlarged batch size, if the default one allowed no progress. */
-  readonly #portions: Map<string, number> = new Map();
+  readonly #batchSizes: Map<string, number> = new Map();
   readonly #transfers: SnapshotTransfers;
   /** By peer, scope and log, the announced operations that this host lacks. */
-  readonly #claimed: Map<string, Claim> = new Map();
+  readonly #announcedByPeers: Map<string, AnnouncedLog> = new Map();
   /** Problems that were already recorded in the ledger. */
-  readonly #said: Set<string> = new Set();
+  readonly #audited: Set<string> = new Set();
   /** By peer and scope, the total operation count when the heads were last announced. */
-  readonly #told: Map<string, number> = new Map();
+  readonly #announcedTotals: Map<string, number> = new Map();
   /** Scopes whose heads are still to be announced in this round. */
-  #toTell: string[] | null = null;
+  #toAnnounce: string[] | null = null;
   /** Pairs of host and scope for which compaction no longer waits. */
   readonly #evicted: Set<string> = new Set();
   readonly #host: string;
   #count = 0;
   #watching = false;
 
-  constructor(scopes: Scopes, config: MemoryConfig, syncs: Syncs, host: string) {
+  constructor(scopes: ScopeRegistry, config: MemoryConfig, syncs: PeerSync, host: string) {
     this.#host = host;
     this.#scopes = scopes;
     this.#config = config;
     this.#syncs = syncs;
     this.#transfers = new SnapshotTransfers(`${this.name}/snapshot`, scopes, config.quota, {
-      replaced: (peer, name, turn) => {
-        this.#equal.delete(name); // the new scope has different log indexes
-        this.#cuts.delete(name);
-        this.#syncs.beginAgain(peer, name, turn);
+      onScopeReplaced: (peer, name, turn) => {
+        this.#peerLengths.delete(name); // the new scope has different log indexes
+        this.#compactions.delete(name);
+        this.#syncs.restart(peer, name, turn);
       },
-      released: (name, { now, out }) => this.#cutSoon(name, now, out),
+      released: (name, { now, out }) => this.#scheduleCompaction(name, now, out),
       counted: (peer, name, direction, operations) => syncs.countCompacted(peer, name, direction, operations),
-      carried: (peer, direction, bytes, { out }) => syncs.count(peer, direction, bytes, out),
+      carried: (peer, direction, bytes, { out }) => syncs.countTraffic(peer, direction, bytes, out),
     });
     syncs.reconnected = (peer) => this.#transfers.reconnected(peer);
-    syncs.ended = (peer, result, turn) => this.#ended(peer, result, turn);
+    syncs.onSyncEnded = (peer, result, turn) => this.#onSyncEnded(peer, result, turn);
   }
 
-  get handles(): readonly Handling[] {
+  get handles(): readonly MessageHandler[] {
     return [
-      on(memory.SnapshotIntent, (data, heard) => this.#transfers.give(data, heard)),
-      on(memory.SnapshotEvent, (data, heard) => this.#transfers.take(data, heard)),
-      on(memory.HeadsState, (data, heard) => this.#compareHeads(data, heard)),
-      on(memory.AwaitIntent, (data, heard) => this.#await(data, heard)),
+      on(memory.SnapshotIntent, (data, incoming) => this.#transfers.onPartRequest(data, incoming)),
+      on(memory.SnapshotEvent, (data, incoming) => this.#transfers.onPart(data, incoming)),
+      on(memory.HeadsState, (data, incoming) => this.#compareHeads(data, incoming)),
+      on(memory.AwaitIntent, (data, incoming) => this.#await(data, incoming)),
     ];
   }
 
   load({ table, key, value }: StoredRecord, now: Millis, out: Effects): void {
     if (table === 'scope') {
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
-      this.#cutSoon(key, now, out);
+      this.#scheduleCompaction(key, now, out);
     } else if (table === SNAPSHOT_TABLE) this.#transfers.load(value);
-    else if (table === HELD_TABLE) {
+    else if (table === PEER_LENGTHS_TABLE) {
       const [host = '', name = ''] = key.split(' ');
       const logs = this.#scopes.get(name)?.scope.logs ?? [];
       const lengths = new Map<string, number>();
       const from = new ByteReader(fromBase64(value as string) ?? new Uint8Array(0));
-      while (from.at < from.end) lengths.set(hex(from.raw(8)), from.whole());
-      this.#equalOf(name).set(
+      while (from.at < from.end) lengths.set(hex(from.raw(8)), from.varint());
+      this.#peerLengthsFor(name).set(
         host,
         Uint32Array.from(logs, ({ tag }) => lengths.get(tag) ?? 0),
       );
@@ -153,7 +153,7 @@ export class Replicas implements Part {
 
   /** Whether a compaction or a snapshot merge is running or scheduled. */
   get busy(): boolean {
-    return this.#cuts.size > 0 || this.merging;
+    return this.#compactions.size > 0 || this.merging;
   }
 
   /** Whether a snapshot is being merged. Readers do not see all of it yet, and the store still has the logs that it replaces. */
@@ -166,22 +166,22 @@ export class Replicas implements Part {
   }
 
   /** Resets the scope's replication state after a snapshot from a shared store replaced it. */
-  replaced(name: string, turn: Turn): void {
-    this.#equal.delete(name);
-    this.#cuts.delete(name);
-    for (const peer of this.#syncs.peersOf(name)) this.#syncs.beginAgain(peer, name, turn);
+  onScopeReplaced(name: string, turn: Turn): void {
+    this.#peerLengths.delete(name);
+    this.#compactions.delete(name);
+    for (const peer of this.#syncs.peersFor(name)) this.#syncs.restart(peer, name, turn);
   }
 
   /** Called when operations were written or received. Repairs forks, and schedules head announcements and compaction. */
-  moved(scope: string, turn: Turn): void {
+  onScopeChanged(scope: string, turn: Turn): void {
     const { now, out } = turn;
-    this.#transfers.moved(scope, turn);
+    this.#transfers.onScopeChanged(scope, turn);
     this.#repair(scope, turn);
-    if (!this.#watching && this.#syncs.peersOf(scope).length > 0) {
+    if (!this.#watching && this.#syncs.peersFor(scope).length > 0) {
       this.#watching = true;
       out.timer(`${this.name}/heads`, now + this.#config.syncEvery);
     }
-    this.#cutSoon(scope, now, out);
+    this.#scheduleCompaction(scope, now, out);
   }
 
   #repair(name: string, { now, out }: Turn): void {
@@ -189,23 +189,23 @@ export class Replicas implements Part {
     if (held === null || held.scope.forks.size === 0) return;
     const operations = repairForks(held.scope, this.#scopes.keys, now);
     if (operations > 0) out.audit({ kind: 'decision', body: { memory: 'fork-repaired', scope: name, operations } });
-    if (held.scope.changed.size > 0) this.#scopes.use(name, out);
+    if (held.scope.changed.size > 0) this.#scopes.getForWrite(name, out);
   }
 
-  #cutSoon(scope: string, now: Millis, out: Effects): void {
-    if (this.#cuts.has(scope) || !this.#worthCutting(scope)) return;
-    this.#cuts.set(scope, null);
-    out.timer(`${this.name}/cut/${scope}`, now + SOON);
+  #scheduleCompaction(scope: string, now: Millis, out: Effects): void {
+    if (this.#compactions.has(scope) || !this.#isWorthCompacting(scope)) return;
+    this.#compactions.set(scope, null);
+    out.timer(`${this.name}/cut/${scope}`, now + COMPACTION_DELAY_MS);
   }
 
-  #equalOf(scope: string): Map<string, Uint32Array> {
-    const hosts = this.#equal.get(scope) ?? new Map<string, Uint32Array>();
-    this.#equal.set(scope, hosts);
+  #peerLengthsFor(scope: string): Map<string, Uint32Array> {
+    const hosts = this.#peerLengths.get(scope) ?? new Map<string, Uint32Array>();
+    this.#peerLengths.set(scope, hosts);
     return hosts;
   }
 
-  shared(scope: string): boolean {
-    return this.#syncs.peersOf(scope).length > 0;
+  hasPeers(scope: string): boolean {
+    return this.#syncs.peersFor(scope).length > 0;
   }
 
   /**
@@ -220,7 +220,7 @@ export class Replicas implements Part {
     done: Barrier['done'],
     has: (peer: string) => boolean = () => false,
   ): void {
-    const peers = this.#syncs.peersOf(scope);
+    const peers = this.#syncs.peersFor(scope);
     const all = peers.length + 1;
     const needed = level === 'one' ? 2 : level === 'quorum' ? Math.floor(all / 2) + 1 : all;
     const hosts = new Set(peers.filter(has));
@@ -233,44 +233,44 @@ export class Replicas implements Part {
 
   timer(key: string, turn: Turn): void {
     const [, what, ...rest] = key.split('/');
-    if (what === 'cut') this.#cut(rest.join('/'), key, turn);
+    if (what === 'cut') this.#compact(rest.join('/'), key, turn);
     else if (what === 'snapshot') this.#transfers.timer(key, turn);
     else if (what === 'barrier') {
       const barrier = this.#barriers.get(key);
       this.#barriers.delete(key);
       barrier?.done(false, barrier.hosts.size + 1, barrier.of, turn);
     } else {
-      this.#toTell ??= [...this.#scopes.loaded()];
-      for (let left = TOLD_MAX; left > 0 && this.#toTell.length > 0;) {
-        const name = this.#toTell.pop()!;
-        const peers = this.#syncs.peersOf(name);
-        this.#tellHeads(peers, name, turn);
+      this.#toAnnounce ??= [...this.#scopes.loaded()];
+      for (let left = ANNOUNCEMENTS_PER_TURN; left > 0 && this.#toAnnounce.length > 0;) {
+        const name = this.#toAnnounce.pop()!;
+        const peers = this.#syncs.peersFor(name);
+        this.#announceHeads(peers, name, turn);
         left -= 1 + peers.length / 8;
       }
-      if (this.#toTell.length > 0) return turn.out.timer(key, turn.now + 1);
-      this.#toTell = null;
-      this.#lookForTroubles(turn);
+      if (this.#toAnnounce.length > 0) return turn.out.timer(key, turn.now + 1);
+      this.#toAnnounce = null;
+      this.#reportProblems(turn);
       turn.out.timer(key, turn.now + this.#config.syncEvery);
     }
   }
 
   /** Handles the result of a sync: requests a snapshot if needed, records the peer's progress and completes barriers. */
-  #ended(peer: string, { scope: name, outcome, began, lengths, behind }: SyncResult, turn: Turn): void {
+  #onSyncEnded(peer: string, { scope: name, outcome, began, lengths, behind }: SyncResult, turn: Turn): void {
     const { out } = turn;
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined || outcome === 'refused') return;
-    for (const claim of this.#claimed.values()) {
+    for (const claim of this.#announcedByPeers.values()) {
       if (claim.peer === peer && claim.scope === name && began >= claim.since) claim.barren += 1;
     }
     this.#repair(name, turn);
     if (outcome === 'unequal') {
       if (behind) this.#transfers.request(peer, name, turn);
-      else this.#tellHeads([peer], name, turn);
+      else this.#announceHeads([peer], name, turn);
       return;
     }
-    this.#transfers.equal(peer, name, turn);
+    this.#transfers.onInSync(peer, name, turn);
     this.#evicted.delete(`${peer} ${name}`);
-    this.#hold(peer, name, lengths, turn);
+    this.#recordPeerLengths(peer, name, lengths, turn);
     for (const [key, barrier] of this.#barriers) {
       if (barrier.scope !== name || began < barrier.since) continue;
       barrier.hosts.add(peer);
@@ -282,61 +282,61 @@ export class Replicas implements Part {
   }
 
   /** Records how much of each log the peer has. This is stored only if the scope is large enough to compact. */
-  #hold(peer: string, name: string, lengths: Uint32Array, { now, out }: Turn): void {
-    const hosts = this.#equalOf(name);
+  #recordPeerLengths(peer: string, name: string, lengths: Uint32Array, { now, out }: Turn): void {
+    const hosts = this.#peerLengthsFor(name);
     const before = hosts.get(peer);
     hosts.set(peer, lengths);
     const known = before?.length === lengths.length && before.every((each, i) => each === lengths[i]);
-    if (known || !this.#worthCutting(name)) return;
+    if (known || !this.#isWorthCompacting(name)) return;
     withWriter((to) => {
       for (const [i, { first }] of this.#scopes.get(name)!.scope.logs.entries()) {
         if ((lengths[i] ?? 0) === 0) continue;
         to.raw(first.subarray(0, 8));
-        to.whole(lengths[i]!);
+        to.varint(lengths[i]!);
       }
-      if (to.at <= HELD_BYTES_MAX) out.put(HELD_TABLE, `${peer} ${name}`, base64(to.bytes.subarray(0, to.at)));
+      if (to.at <= PEER_LENGTHS_BYTES_MAX) out.put(PEER_LENGTHS_TABLE, `${peer} ${name}`, base64(to.bytes.subarray(0, to.at)));
     });
-    this.#cutSoon(name, now, out);
+    this.#scheduleCompaction(name, now, out);
   }
 
   #await(
     {
       token,
       level,
-      within = PATIENCE,
+      within = BARRIER_TIMEOUT_MS,
     }: { readonly token: string; readonly level: memory.ConsistencyLevel; readonly within?: Millis },
-    heard: Heard,
+    incoming: MessageTurn,
   ): memory.MemoryAnswer {
-    const { speaker, envelope } = heard;
-    const scope = this.#scopes.of(token);
-    if (scope === null || !mayRead(speaker, scope.name, this.#scopes.settings(scope.name))) {
-      return no('not-found', `this host has no memory ${token}`);
+    const { speaker: requester, envelope } = incoming;
+    const scope = this.#scopes.findByEntryId(token);
+    if (scope === null || !mayRead(requester, scope.name, this.#scopes.settings(scope.name))) {
+      return errorAnswer('not-found', `this host has no memory ${token}`);
     }
     const done: Barrier['done'] = (reached, held, of, { out }) => {
       const to = { audience: envelope.source, subject: envelope.subject, correlation: envelope.id };
       out.send({ contract: memory.ReachedEvent, data: { token, reached, held, of }, ...to });
     };
-    const dot = dotOfId(scope.scope, token)!;
-    const lengths = this.#equalOf(scope.name);
-    const has = (peer: string): boolean => (lengths.get(peer)?.[Math.floor(dot / DOT_LOG)] ?? 0) > dot % DOT_LOG;
-    this.barrier(scope.name, level, within, heard, done, has);
+    const dot = parseEntryId(scope.scope, token)!;
+    const lengths = this.#peerLengthsFor(scope.name);
+    const has = (peer: string): boolean => (lengths.get(peer)?.[Math.floor(dot / DOTS_PER_LOG)] ?? 0) > dot % DOTS_PER_LOG;
+    this.barrier(scope.name, level, within, incoming, done, has);
     return { ok: true };
   }
 
   // Whether the scope has enough uncompacted operations to try a compaction.
 
-  #worthCutting(name: string): boolean {
+  #isWorthCompacting(name: string): boolean {
     const scope = this.#scopes.get(name)?.scope;
-    return scope !== undefined && scope.logs.reduce((sum, log) => sum + log.folded - log.base, 0) >= CUT_MIN;
+    return scope !== undefined && scope.logs.reduce((sum, log) => sum + log.folded - log.base, 0) >= COMPACTION_MIN;
   }
 
   /**
    * Returns a function that gives how many operations of a log may be compacted: those that every replica has and that are past
    * the retention period. The cutoff is rounded to whole days, so that all replicas use the same one.
    */
-  #stable(name: string, turn: Turn): (log: Log) => number {
+  #compactableLength(name: string, turn: Turn): (log: Log) => number {
     const { now } = turn;
-    const hosts = this.#awaited(name, turn).map((peer) => this.#equal.get(name)?.get(peer));
+    const hosts = this.#requiredPeers(name, turn).map((peer) => this.#peerLengths.get(name)?.get(peer));
     const until = Math.floor((now - this.#config.retention) / DAY) * DAY;
     return (log) => {
       const length = Math.min(log.signed, ...hosts.map((lengths) => lengths?.[log.index] ?? 0));
@@ -356,73 +356,73 @@ export class Replicas implements Part {
    * but only if a majority is present, or exactly half including the top-ranked host. Otherwise both sides of a partition could
    * compact what the other lacks.
    */
-  #awaited(name: string, { now, out }: Turn): readonly string[] {
-    const peers = this.#syncs.peersOf(name);
-    const here = peers.filter((peer) => this.#syncs.silence(peer, name, now) <= this.#config.evictAfter);
-    if (here.length === peers.length) return peers;
-    const [present, all] = [here.length + 1, peers.length + 1];
-    const first = placed(name, [...peers, this.#host])[0]!;
-    if (present * 2 < all || (present * 2 === all && first !== this.#host && !here.includes(first))) return peers;
+  #requiredPeers(name: string, { now, out }: Turn): readonly string[] {
+    const peers = this.#syncs.peersFor(name);
+    const reachable = peers.filter((peer) => this.#syncs.timeSinceInSync(peer, name, now) <= this.#config.evictAfter);
+    if (reachable.length === peers.length) return peers;
+    const [present, all] = [reachable.length + 1, peers.length + 1];
+    const first = rankHosts(name, [...peers, this.#host])[0]!;
+    if (present * 2 < all || (present * 2 === all && first !== this.#host && !reachable.includes(first))) return peers;
     for (const host of peers) {
-      if (here.includes(host) || this.#evicted.has(`${host} ${name}`)) continue;
+      if (reachable.includes(host) || this.#evicted.has(`${host} ${name}`)) continue;
       this.#evicted.add(`${host} ${name}`);
       out.audit({ kind: 'decision', body: { memory: 'evicted', scope: name, host } });
     }
-    return here;
+    return reachable;
   }
 
-  #cut(name: string, key: string, turn: Turn): void {
+  #compact(name: string, key: string, turn: Turn): void {
     const { now, out } = turn;
-    if (this.#transfers.pins(name)) return void this.#cuts.delete(name);
+    if (this.#transfers.blocksCompaction(name)) return void this.#compactions.delete(name);
     const scope = this.#scopes.get(name)?.scope;
-    let cut = this.#cuts.get(name) ?? null;
-    if (cut === null && scope !== undefined) {
-      cut = new Cut(scope, this.#stable(name, turn), { portion: this.#portions.get(name) ?? CUT_MAX, alone: isLocal(name) });
-      this.#cuts.set(name, cut);
+    let compaction = this.#compactions.get(name) ?? null;
+    if (compaction === null && scope !== undefined) {
+      compaction = new Compaction(scope, this.#compactableLength(name, turn), { portion: this.#batchSizes.get(name) ?? COMPACTION_BATCH, alone: isInstanceScope(name) });
+      this.#compactions.set(name, compaction);
     }
-    if (cut === null || cut.ripe < (this.#cutting.has(name) ? 1 : CUT_MIN)) {
-      this.#cutting.delete(name);
-      return void this.#cuts.delete(name);
+    if (compaction === null || compaction.eligible < (this.#continuing.has(name) ? 1 : COMPACTION_MIN)) {
+      this.#continuing.delete(name);
+      return void this.#compactions.delete(name);
     }
-    if (!cut.step(CUT_STEP)) {
+    if (!compaction.step(COMPACTION_STEP)) {
       out.timer(key, now + 1);
       return;
     }
-    this.#cuts.delete(name);
+    this.#compactions.delete(name);
     // Logs that refer to each other can only be compacted together, so double the batch size if nothing was dropped.
-    if (cut.dropped > 0) this.#portions.delete(name);
-    else this.#portions.set(name, (this.#portions.get(name) ?? CUT_MAX) * 2);
-    if (cut.dropped > 0 && cut.dropped < cut.ripe) {
-      this.#cutting.add(name);
-      this.#cuts.set(name, null);
-      out.timer(key, now + SOON);
+    if (compaction.dropped > 0) this.#batchSizes.delete(name);
+    else this.#batchSizes.set(name, (this.#batchSizes.get(name) ?? COMPACTION_BATCH) * 2);
+    if (compaction.dropped > 0 && compaction.dropped < compaction.eligible) {
+      this.#continuing.add(name);
+      this.#compactions.set(name, null);
+      out.timer(key, now + COMPACTION_DELAY_MS);
     }
-    out.measure('skein_memory_cut_operations_total', cut.dropped);
-    this.#scopes.use(name, out);
+    out.measure('skein_memory_cut_operations_total', compaction.dropped);
+    this.#scopes.getForWrite(name, out);
   }
 
   // Announces the log lengths to peers, so that they can detect operations that are being withheld from them.
 
-  #tellHeads(peers: readonly string[], name: string, { out }: Turn): void {
+  #announceHeads(peers: readonly string[], name: string, { out }: Turn): void {
     const scope = this.#scopes.get(name)?.scope;
     const total = scope?.logs.reduce((sum, { signed }) => sum + signed, 0) ?? 0;
-    const untold = peers.filter((peer) => this.#told.get(`${peer} ${name}`) !== total);
-    if (scope === undefined || untold.length === 0) return;
+    const outdated = peers.filter((peer) => this.#announcedTotals.get(`${peer} ${name}`) !== total);
+    if (scope === undefined || outdated.length === 0) return;
     const heads = withWriter((to) => {
       for (const log of scope.logs.slice(-HEADS_MAX)) {
         to.raw(log.first.subarray(0, 8));
-        to.whole(log.signed);
+        to.varint(log.signed);
       }
       return base64(to.bytes.subarray(0, to.at));
     });
     const data = { scope: name, heads };
-    for (const peer of untold) {
-      this.#told.set(`${peer} ${name}`, total);
+    for (const peer of outdated) {
+      this.#announcedTotals.set(`${peer} ${name}`, total);
       if (heads !== '') out.send({ contract: memory.HeadsState, data, audience: peer, subject: name });
     }
   }
 
-  #compareHeads({ scope: name, heads }: { readonly scope: string; readonly heads: string }, { envelope, now }: Heard): null {
+  #compareHeads({ scope: name, heads }: { readonly scope: string; readonly heads: string }, { envelope, now }: MessageTurn): null {
     const scope = this.#scopes.get(name)?.scope;
     const bytes = fromBase64(heads);
     if (scope === undefined || bytes === null || mayHold(envelope.source, name, this.#scopes.settings(name)) !== 'yes')
@@ -431,45 +431,45 @@ export class Replicas implements Part {
     const peer = envelope.source;
     while (from.at < from.end) {
       const log = hex(from.raw(8));
-      const length = from.whole();
+      const length = from.varint();
       const key = `${peer} ${name} ${log}`;
-      if (from.bad || length <= this.#lengthOf(name, log) || scope.declined.has(log)) continue;
-      const known = this.#claimed.get(key);
-      if (known !== undefined || this.#claimed.size < HEADS_MAX) {
-        this.#claimed.set(key, { peer, scope: name, log, length, since: known?.since ?? now, barren: known?.barren ?? 0 });
+      if (from.failed || length <= this.#localLength(name, log) || scope.declined.has(log)) continue;
+      const known = this.#announcedByPeers.get(key);
+      if (known !== undefined || this.#announcedByPeers.size < HEADS_MAX) {
+        this.#announcedByPeers.set(key, { peer, scope: name, log, length, since: known?.since ?? now, barren: known?.barren ?? 0 });
       }
     }
     return null;
   }
 
-  #lengthOf(name: string, log: string): number {
-    return this.#scopes.get(name)?.scope.logOf(log)?.length ?? 0;
+  #localLength(name: string, log: string): number {
+    return this.#scopes.get(name)?.scope.logByTag(log)?.length ?? 0;
   }
 
-  #lookForTroubles({ out }: Turn): void {
-    for (const [key, { scope, log, length }] of this.#claimed) {
-      if (this.#lengthOf(scope, log) >= length || this.#scopes.get(scope)?.scope.declined.has(log) === true)
-        this.#claimed.delete(key);
+  #reportProblems({ out }: Turn): void {
+    for (const [key, { scope, log, length }] of this.#announcedByPeers) {
+      if (this.#localLength(scope, log) >= length || this.#scopes.get(scope)?.scope.declined.has(log) === true)
+        this.#announcedByPeers.delete(key);
     }
-    const troubles = this.troubles();
-    out.measure('skein_memory_withheld_logs', troubles.filter(({ kind }) => kind === 'withheld').length);
-    for (const { kind, scope, who, what } of troubles) {
+    const problems = this.problems();
+    out.measure('skein_memory_withheld_logs', problems.filter(({ kind }) => kind === 'withheld').length);
+    for (const { kind, scope, who, what } of problems) {
       const key = `${kind} ${scope} ${who}`;
-      if (this.#said.has(key) || this.#said.size >= HEADS_MAX) continue;
-      this.#said.add(key);
+      if (this.#audited.has(key) || this.#audited.size >= HEADS_MAX) continue;
+      this.#audited.add(key);
       out.audit({ kind: 'decision', body: { memory: kind, scope, who, what } });
     }
   }
 
-  troubles(): readonly Trouble[] {
-    const found: Trouble[] = [...this.#transfers.refusals()];
+  problems(): readonly ReplicaProblem[] {
+    const found: ReplicaProblem[] = [...this.#transfers.refusals()];
     const withheld = new Map<string, number>();
-    for (const { peer, scope, log, length, barren } of this.#claimed.values()) {
+    for (const { peer, scope, log, length, barren } of this.#announcedByPeers.values()) {
       // Ignore a revoked peer: it has later operations of its own that no replica accepts.
-      if (barren < BARREN_MAX || this.#transfers.awaits(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes')
+      if (barren < EMPTY_SYNCS_MAX || this.#transfers.isDownloading(scope) || mayHold(peer, scope, this.#scopes.settings(scope)) !== 'yes')
         continue;
       const key = `${peer} ${scope}`;
-      withheld.set(key, (withheld.get(key) ?? 0) + length - this.#lengthOf(scope, log));
+      withheld.set(key, (withheld.get(key) ?? 0) + length - this.#localLength(scope, log));
     }
     for (const [key, count] of withheld) {
       const [who = '', scope = ''] = key.split(' ');
@@ -485,7 +485,7 @@ export class Replicas implements Part {
         found.push({
           kind: 'over-quota',
           scope: name,
-          who: this.#nameOf(key, name),
+          who: this.#hostNameForKey(key, name),
           what: 'exceeded its quota: further writes are rejected',
         });
       }
@@ -493,14 +493,14 @@ export class Replicas implements Part {
         if (isRepaired(scope, forked)) continue;
         const { name: log, frozenAt } = forked;
         const what = `signed two histories: operation ${frozenAt} and all later ones are ignored`;
-        found.push({ kind: 'forked', scope: name, who: this.#nameOf(hex(log.author), name), what });
+        found.push({ kind: 'forked', scope: name, who: this.#hostNameForKey(hex(log.author), name), what });
       }
     }
     return found;
   }
 
   /** Returns the address of the host with this key, or `key/<prefix>` if it is unknown. */
-  #nameOf(key: string, scope: string): string {
+  #hostNameForKey(key: string, scope: string): string {
     const { replicas, members } = this.#scopes.settings(scope);
     return [...replicas, ...(members ?? [])].find((each) => each.key === key)?.host ?? `key/${key.slice(0, 16)}`;
   }

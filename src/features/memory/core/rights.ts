@@ -7,9 +7,9 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Decision, Gate } from '../../../core/ports/index.ts';
-import { type Heard, no } from './part.ts';
+import { type MessageTurn, errorAnswer } from './part.ts';
 
-export class Rights {
+export class PolicyCheck {
   readonly #gate: Gate | null;
 
   /** If `gate` is null, there is no policy and only the built-in rules apply. */
@@ -19,7 +19,7 @@ export class Rights {
 
   /** Returns the error reply if the policy denies the request, otherwise null. */
   refusal(
-    { speaker, envelope, now, out }: Omit<Heard, 'ctx'>,
+    { speaker, envelope, now, out }: Omit<MessageTurn, 'ctx'>,
     scope: string,
   ): (memory.MemoryAnswer & { readonly ok: false }) | null {
     if (this.#gate === null) return null;
@@ -40,9 +40,9 @@ export class Rights {
     }
     if (decision.verdict === 'allow') return null;
     const { policy, reason, policies = [] } = decision;
-    const what = type.split('.')[2] ?? type;
-    out.audit({ kind: 'decision', body: { memory: 'denied', by: principal, what, scope, policy, reason, policies } });
+    const operation = type.split('.')[2] ?? type;
+    out.audit({ kind: 'decision', body: { memory: 'denied', by: principal, what: operation, scope, policy, reason, policies } });
     const why = policies.length === 0 ? reason : `${reason} by ${policies.join(', ')}`;
-    return no('denied', `${principal} may not ${what} in ${scope}: ${why} (policy ${policy.slice(0, 12)})`);
+    return errorAnswer('denied', `${principal} may not ${operation} in ${scope}: ${why} (policy ${policy.slice(0, 12)})`);
   }
 }

@@ -5,46 +5,46 @@
  *   message ─▶ part ─▶ operations in a scope ─┐
  *   another replica ─▶ operations ────────────┴─▶ state ─▶ changed entries ─▶ records, trust, conflicts ─▶ listeners
  *
- * Its tables include the operations (`log`), the memory entries derived from them (`engram`), marks for entries that are still to
+ * Its tables include the operations (`log`), the memory entries derived from them (`entry`), marks for entries that are still to
  * be derived (`unshown`), scope settings (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and
- * `engram` are read on demand (see `scopes.ts`). Pending recalls and in-memory indexes are not durable. The search index is
- * outside the actor and reads the `engram` table.
+ * `entry` are read on demand (see `scopes.ts`). Pending recalls and in-memory indexes are not durable. The search index is
+ * outside the actor and reads the `entry` table.
  *
  * Writes are ordered by causality first and by timestamp second. Trust is applied when a memory is read.
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
-import type { Context, Draft, Effects, Gate, RecordSource, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { ALONE, holdersOf, speakerOf } from './access.ts';
-import { Certificates, certifier } from './certificates.ts';
+import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, parseRequester } from './access.ts';
+import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
-import { sourceOf } from './cold-source.ts';
+import { inMemoryRecordSource } from './cold-source.ts';
 import { RECORD_VERSION, SUMMARY_TABLE } from './cold-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
-import { Agreements, type Standing } from './consensus/agreements.ts';
-import { type Group, proposalOf } from './consensus/group.ts';
+import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
+import { type Group, buildProposal } from './consensus/group.ts';
 import { Consolidation } from './consolidation.ts';
-import { Disputes } from './disputes.ts';
-import { Engrams, isVerdict } from './engrams.ts';
+import { ConflictResolver } from './disputes.ts';
+import { EntryRequests, isVerdict } from './engrams.ts';
 import { unerasedIds } from './erased-records.ts';
 import { Federations, type FederationView } from './federations.ts';
 import { KeyBoxes } from './group-keys.ts';
 import { Imports } from './imports.ts';
 import { DeferredEffects } from './lazy-effects.ts';
-import { Loading } from './lazy-load.ts';
-import type { Handling, Part, Turn } from './part.ts';
-import { Primaries } from './primaries.ts';
+import { ScopeLoader } from './lazy-load.ts';
+import type { MessageHandler, MemoryPart, Turn } from './part.ts';
+import { PrimaryElection } from './primaries.ts';
 import { Recalls } from './recalls.ts';
 import { Relay, type RelayJobs } from './relay.ts';
-import { Replicas, type Trouble } from './replicas.ts';
-import { Rights } from './rights.ts';
-import { Scopes } from './scopes.ts';
+import { Replicas, type ReplicaProblem } from './replicas.ts';
+import { PolicyCheck } from './rights.ts';
+import { ScopeRegistry } from './scopes.ts';
 import { type Offer, offerKey, Shares } from './shares.ts';
 import type { Transfer } from './snapshot-transfers.ts';
-import { Speech } from './speech.ts';
-import { type PeerState, Syncs } from './syncs.ts';
-import { TrustBook } from './trust-book.ts';
+import { DirectMessages } from './speech.ts';
+import { type PeerState, PeerSync } from './syncs.ts';
+import { TrustEvidence } from './trust-book.ts';
 import type { CustomFold } from './view.ts';
 import { readScopes } from './dormant-scopes.ts';
 
@@ -89,7 +89,7 @@ export type MemoryQuestion =
   | { readonly ask: 'federations' }
   /** The ids of a scope's memories that are not erased, including withdrawn ones. */
   | { readonly ask: 'unerased'; readonly scope: string }
-  /** In a consensus group, a proposal's status (`standing`), or the memories decided for one fact (`chain`). */
+  /** In a consensus group, a proposal's status (`proposalStatus`), or the memories decided for one fact (`chain`). */
   | { readonly ask: 'standing'; readonly id: string }
   | { readonly ask: 'chain'; readonly question: string }
   /** Snapshots that are being sent, received or merged. */
@@ -108,45 +108,45 @@ export type MemoryReply =
   | 'showing'
   | 'cutting'
   | memory.EngramRecord
-  | Standing
+  | ProposalStatus
   | null
   | readonly memory.Conflict[]
   | readonly string[]
   | readonly PeerState[]
   | readonly Offer[]
-  | readonly Trouble[]
+  | readonly ReplicaProblem[]
   | readonly Transfer[]
   | readonly FederationView[];
 
 const PAGE = 100;
-const MORE = 'more'; // the timer that derives entries in turns of their own, since applying received operations fills a turn
+const BACKLOG_TIMER = 'more'; // the timer that derives entries in turns of their own, since applying received operations fills a turn
 
-export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> {
+export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryReply> {
   readonly name: string = memory.MEMORY_ROOM;
   readonly recordVersion: number = RECORD_VERSION;
   readonly coldTables: readonly string[];
   readonly contracts: readonly Contract[];
-  readonly #scopes: Scopes;
-  readonly #disputes: Disputes;
-  readonly #engrams: Engrams;
+  readonly #scopes: ScopeRegistry;
+  readonly #conflicts: ConflictResolver;
+  readonly #entries: EntryRequests;
   readonly #shares: Shares;
   readonly #federations: Federations;
   readonly #recalls: Recalls;
   readonly #replicas: Replicas;
   readonly #relay: Relay | null;
-  readonly #syncs: Syncs;
+  readonly #syncs: PeerSync;
   readonly #agreements: Agreements | null;
-  readonly #parts: readonly Part[];
-  readonly #handles: ReadonlyMap<string, Handling>;
+  readonly #parts: readonly MemoryPart[];
+  readonly #handles: ReadonlyMap<string, MessageHandler>;
   readonly #operators: ReadonlySet<string>;
   readonly #host: string;
   readonly #keys: KeyPair;
   readonly #stored: RecordSource | undefined;
   readonly #deferred: DeferredEffects = new DeferredEffects();
   /** By scope, stored records that the parts get only once the scope is loaded, because handling them earlier would load it. */
-  readonly #withheld: Map<string, StoredRecord[]> = new Map();
-  /** When the `MORE` timer is due, or null if it is not set. */
-  #due: Millis | null = null;
+  readonly #deferredRecords: Map<string, StoredRecord[]> = new Map();
+  /** When the `BACKLOG_TIMER` timer is due, or null if it is not set. */
+  #backlogDue: Millis | null = null;
 
   constructor({
     crypto: primitives,
@@ -168,17 +168,17 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
     const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
     const voting = group === null ? full : { voters: group.members.map(({ key }) => key), quorum: group.quorum };
     const groupStatement =
-      group === null ? undefined : (engram: memory.EngramRecord): Uint8Array => fromHex(proposalOf(group, engram).statement)!;
-    const certified = certifier(voting, keys.publicKey, relay !== undefined);
+      group === null ? undefined : (entry: memory.EngramRecord): Uint8Array => fromHex(buildProposal(group, entry).statement)!;
+    const certified = createQuorumCheck(voting, keys.publicKey, relay !== undefined);
     const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified, groupStatement };
     this.#stored = stored;
     this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE];
     this.#host = host;
     this.#keys = keys;
     this.#operators = new Set([host, ...full.operators]);
-    const rights = new Rights(gate ?? null);
+    const policy = new PolicyCheck(gate ?? null);
     const boxes = new KeyBoxes(primitives, keys);
-    this.#scopes = new Scopes(
+    this.#scopes = new ScopeRegistry(
       {
         crypto: primitives,
         keys,
@@ -191,41 +191,41 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
         rules,
         folds,
         isLazy: (name, settings) =>
-          stored !== undefined && !settings.primary && (isOffline || holdersOf(name, settings).length === 0),
+          stored !== undefined && !settings.primary && (isOffline || eligibleHosts(name, settings).length === 0),
         deferred: this.#deferred.out,
-        onLoaded: (name, wasDormant) => this.#loaded(name, wasDormant),
+        onLoaded: (name, wasDormant) => this.#onScopeLoaded(name, wasDormant),
       },
-      stored ?? sourceOf([]),
+      stored ?? inMemoryRecordSource([]),
     );
-    this.#disputes = new Disputes(this.#scopes, full, host, keys.publicKey, rights);
-    const primaries = full.arbiter === 'register' ? new Primaries(host, full.syncEvery) : null;
+    this.#conflicts = new ConflictResolver(this.#scopes, full, host, keys.publicKey, policy);
+    const primaries = full.arbiter === 'register' ? new PrimaryElection(host, full.syncEvery) : null;
     const salt = hex(primitives.hash(concat(utf8('skein memory salt fingerprint 1'), secret)).subarray(0, 8));
-    this.#syncs = new Syncs(this.#scopes, host, full.syncEvery, rights, primaries, salt);
-    const engrams = (this.#engrams = new Engrams(this.#scopes, full, host, rights, (scope, now) =>
-      this.#syncs.writerOf(scope, now),
+    this.#syncs = new PeerSync(this.#scopes, host, full.syncEvery, policy, primaries, salt);
+    const entries = (this.#entries = new EntryRequests(this.#scopes, full, host, policy, (scope, now) =>
+      this.#syncs.currentPrimary(scope, now),
     ));
     const federations = (this.#federations = new Federations(this.#scopes, this.#syncs, full, host, keys.publicKey, boxes));
-    this.#shares = new Shares(this.#scopes, engrams, federations);
-    const trust = new TrustBook(full, federations, this.#scopes);
+    this.#shares = new Shares(this.#scopes, entries, federations);
+    const trust = new TrustEvidence(full, federations, this.#scopes);
     this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
-    this.#recalls = new Recalls(this.#scopes, engrams, trust, this.#replicas, group !== null);
+    this.#recalls = new Recalls(this.#scopes, entries, trust, this.#replicas, group !== null);
     this.#agreements = group === null ? null : new Agreements(this.#scopes, group, host, primitives, keys);
-    engrams.isReplaced = (id) => this.#agreements?.isReplaced(id) === true;
+    entries.isReplaced = (id) => this.#agreements?.isReplaced(id) === true;
     this.#relay =
-      relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.replaced(name, turn));
+      relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.onScopeReplaced(name, turn));
     this.#parts = [
-      engrams,
+      entries,
       federations,
       trust,
-      this.#disputes,
+      this.#conflicts,
       this.#recalls,
       this.#syncs,
       this.#replicas,
-      new Consolidation(this.#scopes, engrams),
-      new Imports(this.#scopes, engrams),
+      new Consolidation(this.#scopes, entries),
+      new Imports(this.#scopes, entries),
       this.#shares,
-      new Speech(engrams, federations),
-      new Loading(this.#scopes, (scope, turn) => this.#replicas.moved(scope, turn)),
+      new DirectMessages(entries, federations),
+      new ScopeLoader(this.#scopes, (scope, turn) => this.#replicas.onScopeChanged(scope, turn)),
       this.#agreements ?? new Certificates(this.#scopes, full, primitives, keys),
       ...(primaries === null ? [] : [primaries]),
       ...(this.#relay === null ? [] : [this.#relay]),
@@ -238,35 +238,35 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
   load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
     const cold = this.#stored === undefined ? null : readScopes(this.#stored);
     const all = [...records, ...(cold?.records ?? [])];
-    const stored = this.#stored ?? sourceOf(all);
+    const stored = this.#stored ?? inMemoryRecordSource(all);
     this.#scopes.now = now;
     const watched = this.#scopes.load(all, stored, cold);
     this.#deferred.drain(out);
     const table = memory.ENGRAM_TABLE;
     const read = watched.map((each) => ({ table, key: each.id, version: RECORD_VERSION, value: each as unknown as Json }));
     for (const record of [...read, ...all.filter((each) => each.table !== table)]) {
-      const scope = scopeOf(record);
+      const scope = requiredScope(record);
       if (scope === null || this.#scopes.isLoaded(scope)) for (const part of this.#parts) part.load?.(record, now, out);
-      else this.#withheld.set(scope, [...(this.#withheld.get(scope) ?? []), record]);
+      else this.#deferredRecords.set(scope, [...(this.#deferredRecords.get(scope) ?? []), record]);
     }
-    const engrams = withClaims(watched, stored);
-    for (const part of this.#parts) part.changed?.({ engrams, gone: [] }, null);
+    const entries = withVerifiedClaims(watched, stored);
+    for (const part of this.#parts) part.changed?.({ engrams: entries, gone: [] }, null);
     this.#agreements?.start(now, out);
     this.#deferred.drain(out);
-    this.#goOn(now, out);
+    this.#scheduleBacklog(now, out);
   }
 
-  handle(input: RoomInput, ctx: Context, out: Effects): void {
-    const turn = { now: ctx.now, ctx, out: byHost(out, this.#host) };
+  handle(input: ActorInput, ctx: Context, out: Effects): void {
+    const turn = { now: ctx.now, ctx, out: routeThroughHost(out, this.#host) };
     this.#scopes.now = ctx.now;
     this.#deferred.drain(turn.out);
     if (input.kind === 'message') {
-      const envelope = fromHost(input.envelope);
+      const envelope = withHostSource(input.envelope);
       const { instance } = envelope.data as { readonly instance?: string };
-      const speaker = speakerOf(envelope.source, instance, this.#operators);
-      const answer = this.#handles.get(envelope.type)!.handle(envelope.data as never, { ...turn, speaker, envelope });
+      const requester = parseRequester(envelope.source, instance, this.#operators);
+      const answer = this.#handles.get(envelope.type)!.handle(envelope.data as never, { ...turn, speaker: requester, envelope });
       if (answer !== null) {
-        this.#relay?.answered(envelope, answer, turn);
+        this.#relay?.recordClaim(envelope, answer, turn);
         out.answer(answer);
       }
     } else {
@@ -274,73 +274,73 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
       if (input.kind === 'timer') part?.timer?.(input.key, turn);
       else part?.outcome?.(input.key, input.outcome, turn);
     }
-    const more = input.kind === 'timer' && input.key === MORE;
-    if (more) this.#due = null;
-    this.#settle(turn, more);
+    const deriveBacklog = input.kind === 'timer' && input.key === BACKLOG_TIMER;
+    if (deriveBacklog) this.#backlogDue = null;
+    this.#flush(turn, deriveBacklog);
   }
 
   query(question: MemoryQuestion): MemoryReply {
-    if (question.ask === 'engram') return this.#scopes.of(question.id)?.read(question.id) ?? null;
+    if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
     if (question.ask === 'unerased')
       return [this.#scopes.get(question.scope)].flatMap((one) => (one === null ? [] : unerasedIds(one)));
-    if (question.ask === 'troubles') return this.#replicas.troubles().slice(0, PAGE);
+    if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
-    if (question.ask === 'standing') return this.#agreements?.standing(question.id) ?? null;
+    if (question.ask === 'standing') return this.#agreements?.proposalStatus(question.id) ?? null;
     if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
     if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
     if (question.ask === 'busy')
-      return this.#scopes.behind || this.#engrams.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
+      return this.#scopes.hasPendingWork || this.#entries.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);
     const { after = '' } = question;
     if (question.ask === 'peers') return this.#syncs.peers(after, PAGE);
     if (question.ask === 'scopes') return page(this.#scopes.names(), after, (each) => each);
     if (question.ask === 'offers') return page(this.#shares.offers(), after, offerKey);
-    return page(this.#disputes.conflicts(), after, ({ id }) => id);
+    return page(this.#conflicts.conflicts(), after, ({ id }) => id);
   }
 
-  #checkpoint(name: string, of: Uint8Array | undefined): MemoryReply {
+  #checkpoint(name: string, expected: Uint8Array | undefined): MemoryReply {
     const scope = this.#scopes.get(name)?.scope;
     if (scope === undefined) return null;
-    if (of === undefined) return encodeCheckpoint(makeCheckpoint(scope, this.#keys));
-    const checkpoint = decodeCheckpoint(of);
+    if (expected === undefined) return encodeCheckpoint(makeCheckpoint(scope, this.#keys));
+    const checkpoint = decodeCheckpoint(expected);
     return checkpoint === null ? 'forged' : compareCheckpoint(scope, checkpoint);
   }
 
   /**
-   * Ends a turn: stores the changed scopes, and notifies the parts of changed entries and conflicts. With `more`, also derives a
+   * Ends a turn: stores the changed scopes, and notifies the parts of changed entries and conflicts. With `deriveBacklog`, also derives a
    * batch of the backlog.
    */
-  #settle(turn: Turn, more: boolean): void {
+  #flush(turn: Turn, deriveBacklog: boolean): void {
     this.#deferred.drain(turn.out);
-    const all = this.#scopes.flush(turn.now, turn.out, more);
-    for (const { scope, engrams, gone, opened, closed, moved, whole } of all) {
-      for (const part of this.#parts) part.changed?.({ engrams, gone }, turn);
+    const all = this.#scopes.flush(turn.now, turn.out, deriveBacklog);
+    for (const { scope, engrams: entries, gone, opened, closed, moved, whole } of all) {
+      for (const part of this.#parts) part.changed?.({ engrams: entries, gone }, turn);
       if (moved) {
-        this.#syncs.moved(scope, turn);
-        this.#replicas.moved(scope.name, turn);
+        this.#syncs.onScopeChanged(scope, turn);
+        this.#replicas.onScopeChanged(scope.name, turn);
       }
-      if (opened.length + closed.length > 0) this.#disputes.found(scope, opened, closed, turn);
-      if (whole) this.#disputes.lookAgain(scope, turn);
+      if (opened.length + closed.length > 0) this.#conflicts.onConflictsChanged(scope, opened, closed, turn);
+      if (whole) this.#conflicts.closeStale(scope, turn);
     }
-    if (all.length > 0) this.#recalls.proceed(turn);
+    if (all.length > 0) this.#recalls.resumeWaiting(turn);
     this.#deferred.drain(turn.out);
-    this.#goOn(turn.now, turn.out);
+    this.#scheduleBacklog(turn.now, turn.out);
   }
 
-  #loaded(scope: string, wasDormant: boolean): void {
-    const records = this.#withheld.get(scope) ?? [];
-    this.#withheld.delete(scope);
-    if (wasDormant) records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: ALONE as unknown as Json });
+  #onScopeLoaded(scope: string, wasDormant: boolean): void {
+    const records = this.#deferredRecords.get(scope) ?? [];
+    this.#deferredRecords.delete(scope);
+    if (wasDormant) records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
     for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
   }
 
-  #goOn(now: Millis, out: Effects): void {
-    const next = this.#scopes.next(now);
+  #scheduleBacklog(now: Millis, out: Effects): void {
+    const next = this.#scopes.nextFlushAt(now);
     // Never postpone a timer that is already set, or constant input would starve the backlog.
-    if (next === null || (this.#due !== null && this.#due <= next)) return;
-    this.#due = next;
-    out.timer(MORE, next);
+    if (next === null || (this.#backlogDue !== null && this.#backlogDue <= next)) return;
+    this.#backlogDue = next;
+    out.timer(BACKLOG_TIMER, next);
   }
 }
 
@@ -348,38 +348,38 @@ export class MemoryRoom implements Room<RoomInput, MemoryQuestion, MemoryReply> 
  * Sends messages for agents to `<host>/<agent>`, where this host's clients listen. A bare agent address could be routed to
  * another host.
  */
-function byHost(out: Effects, host: string): Effects {
-  const at = ({ audience, ...draft }: Draft): Draft => ({
+function routeThroughHost(out: Effects, host: string): Effects {
+  const readdress = ({ audience, ...draft }: Draft): Draft => ({
     ...draft,
     audience: audience.startsWith('agent:') ? `${host}/${audience}` : audience,
   });
-  return { ...out, send: (draft) => out.send(at(draft as Draft)) };
+  return { ...out, send: (draft) => out.send(readdress(draft as Draft)) };
 }
 
 /** Returns the scope whose logs the parts need to handle this record, or null. */
-function scopeOf({ table, key }: StoredRecord): string | null {
+function requiredScope({ table, key }: StoredRecord): string | null {
   if (table === 'held') return key.slice(key.indexOf(' ') + 1);
   return table === 'scope' ? key : null;
 }
 
 /** Adds the memories that verifications refer to, so that evaluating a verification does not load their scope. */
-function withClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
-  const engrams = new Map(watched.map((each) => [each.id, each]));
+function withVerifiedClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
+  const entries = new Map(watched.map((each) => [each.id, each]));
   for (const { relation, object } of watched) {
-    if (!isVerdict(relation) || object === null || engrams.has(object)) continue;
+    if (!isVerdict(relation) || object === null || entries.has(object)) continue;
     const claim = stored.get(memory.ENGRAM_TABLE, object) as unknown as memory.EngramRecord | null;
-    if (claim !== null) engrams.set(object, claim);
+    if (claim !== null) entries.set(object, claim);
   }
-  return [...engrams.values()];
+  return [...entries.values()];
 }
 
-function page<T>(all: Iterable<T>, after: string, keyOf: (each: T) => string): readonly T[] {
-  const left = [...all].filter((each) => keyOf(each) > after);
-  return left.toSorted((a, b) => (keyOf(a) < keyOf(b) ? -1 : 1)).slice(0, PAGE);
+function page<T>(all: Iterable<T>, after: string, getKey: (each: T) => string): readonly T[] {
+  const left = [...all].filter((each) => getKey(each) > after);
+  return left.toSorted((a, b) => (getKey(a) < getKey(b) ? -1 : 1)).slice(0, PAGE);
 }
 
 /** Shortens the source `host:<realm>/<host>/<actor>` to the host's address, because replicas and reply targets are hosts. */
-function fromHost(envelope: Envelope): Envelope {
+function withHostSource(envelope: Envelope): Envelope {
   const host = /^host:[^/]+\/[^/]+(?=\/)/.exec(envelope.source);
   return host === null ? envelope : { ...envelope, source: host[0] };
 }

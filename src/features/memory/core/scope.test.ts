@@ -3,7 +3,7 @@ import { seededRandom } from '../../../core/kernel/index.ts';
 import { AHEAD_MS, cheapCrypto, emptyScope, keysOf, pull, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
 import { type Change, openScope, openWriter, type Scope, type ScopeTerms, SIBLINGS_MAX, type Value } from './index.ts';
-import { answer, frontier, takeDelta, wholeDelta } from './reconcile.ts';
+import { answerRequest, frontier, applyDelta, wholeDelta } from './reconcile.ts';
 
 const NOW = 1_800_000_000_000;
 
@@ -13,7 +13,7 @@ function world(count: number, terms: ScopeTerms = TERMS, more: Parameters<typeof
     const keys = keysOf(crypto, n);
     const scope = emptyScope(crypto, terms, more);
     const writer = writerOf(scope, keys, 0);
-    const other = (local: number, from: Scope): number => scope.localOf(from.dotOf(local))!;
+    const other = (local: number, from: Scope): number => scope.toLocalDot(from.toGlobalDot(local))!;
     const write = (record: number | null, changes: readonly Change[], now = NOW): number => {
       const written = record === null ? writer.create(changes, now) : writer.update(record, changes, now);
       if (!written.ok) throw new Error(written.message);
@@ -120,9 +120,9 @@ describe('concurrent writes of a field', () => {
     b.write(atB, [{ field: 'seen', count: 10 }]);
     meet(a, b);
     const again = emptyScope(a.crypto);
-    takeDelta(again, backup, NOW);
+    applyDelta(again, backup, NOW);
     const writer = writerOf(again, a.keys, 1);
-    const record = again.localOf(a.scope.dotOf(atA))!;
+    const record = again.toLocalDot(a.scope.toGlobalDot(atA))!;
     expect(writer.update(record, [{ field: 'seen', count: 1 }], NOW).ok).toBe(true);
     writer.sign();
     pull(b.scope, again, NOW);
@@ -140,8 +140,8 @@ describe('concurrent writes of a field', () => {
     meet(a, b);
     expect(a.value(atA, 'odd')).toBe('x+y');
     const stranger = emptyScope(a.crypto);
-    takeDelta(stranger, wholeDelta(a.scope), NOW + 10_000);
-    expect(stranger.read(stranger.localOf(a.scope.dotOf(atA))!)!.fields.get('odd')).toMatchObject({ contested: true });
+    applyDelta(stranger, wholeDelta(a.scope), NOW + 10_000);
+    expect(stranger.read(stranger.toLocalDot(a.scope.toGlobalDot(atA))!)!.fields.get('odd')).toMatchObject({ contested: true });
     expect(c.value(0, 'odd')).toBe(null);
   });
 
@@ -201,10 +201,10 @@ describe('an erased operation', () => {
     meet(a, b);
     expect(holds(b.scope)).toBe(false);
     const later = emptyScope(a.crypto);
-    expect(takeDelta(later, wholeDelta(b.scope), NOW + 10_000)).toMatchObject({ refused: [], bytes: false });
+    expect(applyDelta(later, wholeDelta(b.scope), NOW + 10_000)).toMatchObject({ refused: [], bytes: false });
     expect(later.held()).toEqual([]);
     expect(stateBytes(later)).toEqual(stateBytes(a.scope));
-    expect(later.read(later.localOf(a.scope.dotOf(atA))!)!.fields.has('text')).toBe(false);
+    expect(later.read(later.toLocalDot(a.scope.toGlobalDot(atA))!)!.fields.has('text')).toBe(false);
   });
 
   it('stays whole where the one who erases has no authority, and goes where the terms name it', () => {
@@ -364,10 +364,10 @@ describe('what a peer sends', () => {
       const bent = i % 5 === 0 ? delta.slice(0, random.below(delta.length)) : delta.slice();
       if (bent.length > 0 && i % 5 !== 0) bent[random.below(bent.length)]! ^= 1 << random.below(8);
       const fresh = i % 3 === 0 ? target : emptyScope(a.crypto);
-      const taken = takeDelta(fresh, bent, NOW + 10_000);
+      const taken = applyDelta(fresh, bent, NOW + 10_000);
       if (taken.refused.length === 0 && !taken.bytes) whole += 1;
       // What was taken is what its authors signed: the whole again makes every replica equal.
-      takeDelta(fresh, delta, NOW + 10_000);
+      applyDelta(fresh, delta, NOW + 10_000);
       if (i % 10 === 0) expect(stateBytes(fresh)).toEqual(stateBytes(a.scope));
     }
     // A target that has everything compares the rest and may find nothing that differs.
@@ -382,8 +382,8 @@ describe('what a peer sends', () => {
     for (let i = 0; i < 400; i++) {
       const bent = asked.slice();
       for (let bits = 0; bits <= i % 4; bits++) bent[random.below(bent.length)] = random.below(256);
-      const answered = answer(a.scope, bent.subarray(0, i % 4 === 3 ? random.below(bent.length) : bent.length));
-      if (answered.ok) expect(takeDelta(emptyScope(a.crypto), answered.delta, NOW).bytes).toBe(false);
+      const answered = answerRequest(a.scope, bent.subarray(0, i % 4 === 3 ? random.below(bent.length) : bent.length));
+      if (answered.ok) expect(applyDelta(emptyScope(a.crypto), answered.delta, NOW).bytes).toBe(false);
     }
   });
 
@@ -392,10 +392,10 @@ describe('what a peer sends', () => {
     for (let i = 0; i < 300; i++) a.write(null, [{ field: 'text', set: 'x'.repeat(1000) }]);
     let rounds = 0;
     for (let more = true; more; rounds++) {
-      const answered = answer(a.scope, frontier(b.scope), 100_000);
+      const answered = answerRequest(a.scope, frontier(b.scope), 100_000);
       if (!answered.ok) throw new Error('no answer');
       expect(answered.delta.length).toBeLessThan(200_000);
-      takeDelta(b.scope, answered.delta, NOW);
+      applyDelta(b.scope, answered.delta, NOW);
       ({ more } = answered);
     }
     expect(rounds).toBeGreaterThan(2);
@@ -406,7 +406,7 @@ describe('what a peer sends', () => {
     const [a] = world(1) as [Actor];
     a.write(null, [{ field: 'text', set: 'x' }]);
     const closed = emptyScope(a.crypto, TERMS, { admits: () => false });
-    expect(takeDelta(closed, wholeDelta(a.scope), NOW).refused).toMatchObject([{ reason: 'not-admitted' }]);
+    expect(applyDelta(closed, wholeDelta(a.scope), NOW).refused).toMatchObject([{ reason: 'not-admitted' }]);
     expect(closed.logs).toEqual([]);
   });
 });

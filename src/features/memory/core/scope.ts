@@ -11,18 +11,18 @@
 import { assert, equalBytes, hex } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { type HybridClock, RibltSketch } from '../../../core/structures/index.ts';
-import { DOT_LOG, dotOf, type LocalDot } from './live-record.ts';
-import { Fold, mixed } from './fold.ts';
+import { DOTS_PER_LOG, makeDot, type LocalDot } from './live-record.ts';
+import { Fold, mixHash } from './fold.ts';
 import { checkFork, claimedFork, proveFork } from './fork.ts';
 import { GroupKeys } from './group-keys.ts';
-import { firstOf, Log, type LogRefusal, type Segment, segmentOffsets, tagOf, type Usage, use } from './log.ts';
+import { initialChain, Log, type LogRefusal, type Segment, segmentOffsets, logTag, type Usage, addUsage } from './log.ts';
 import { type LogName, OperationReader } from './operation.ts';
 import { scopeHash, type ScopeTerms, termsProblem } from './terms.ts';
-import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, viewOf } from './view.ts';
+import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, buildRecordView } from './view.ts';
 
 export const LOGS_MAX = 1_000_000; // enough for 30,000 agents that restart daily for a month
 const DECLINED_MAX = 4096; // rejected logs that are remembered, so that a peer cannot exhaust RAM by inventing authors
-const SETTLED_MAX = 128; // operations applied per step in stepwise mode: about half a millisecond
+const OPERATIONS_PER_STEP = 128; // operations applied per step in stepwise mode: about half a millisecond
 const CELLS = 8192; // decodes about 5,900 differing log heads; beyond that, listing all logs is as short
 
 /** An operation's id, which is the same on every replica. */
@@ -61,16 +61,16 @@ export interface Quota {
   readonly operations: number;
   readonly bytes: number;
 }
-const EVERYTHING: Quota = { operations: Infinity, bytes: Infinity };
+const NO_QUOTA: Quota = { operations: Infinity, bytes: Infinity };
 const LOG_BYTES = 4096; // the RAM that an empty log takes
-const SPARE = 1.25; // peers accept this multiple of the quota, so that an author at its limit can still erase and delete
+const QUOTA_HEADROOM = 1.25; // peers accept this multiple of the quota, so that an author at its limit can still erase and delete
 
-export type Taken =
+export type TakeResult =
   | { readonly ok: true; readonly added: number; readonly forked: boolean }
   | { readonly ok: false; readonly reason: LogRefusal | 'not-admitted'; readonly log: LogName };
 
 /** Operations that were received but have not been applied yet. */
-export interface Held {
+export interface HeldOperations {
   readonly log: LogName;
   readonly count: number;
   /**
@@ -107,15 +107,15 @@ export class Scope {
   /** How many erase operations were received or written since the scope was loaded. */
   erasures = 0;
   readonly #erasers: ReadonlySet<string>;
-  readonly #named: Map<string, Log> = new Map();
-  readonly #tagged: Map<number, Log[]> = new Map();
-  readonly #waiting: Map<Log, Held['reason']> = new Map();
+  readonly #logsByName: Map<string, Log> = new Map();
+  readonly #logsByLowId: Map<number, Log[]> = new Map();
+  readonly #waiting: Map<Log, HeldOperations['reason']> = new Map();
   /** Quota usage by author, across all its logs. */
   readonly #usage: Map<string, Usage> = new Map();
   readonly #operation = new OperationReader();
-  #again: Generator<void, void> | null = null;
+  #refoldSteps: Generator<void, void> | null = null;
   /** Whether the last step ran out of budget before all operations were applied. */
-  #isSettling = false;
+  #hasUnapplied = false;
 
   constructor(terms: ScopeTerms, options: ScopeOptions) {
     this.terms = terms;
@@ -131,38 +131,38 @@ export class Scope {
   /** Reads a record. Returns null if it is deleted or has no live items. `wanted` is a bit mask of the fields to read. */
   read(record: LocalDot, wanted: number = EVERY_FIELD): RecordView | null {
     const live = this.fold.record(record);
-    return live === null ? null : viewOf(liveItems(live, this.logs, wanted), this.terms, this.options.folds ?? new Map());
+    return live === null ? null : buildRecordView(liveItems(live, this.logs, wanted), this.terms, this.options.folds ?? new Map());
   }
 
   mayErase(author: Uint8Array, target: Uint8Array): boolean {
     return this.terms.erasers === undefined || equalBytes(author, target) || this.#erasers.has(hex(author));
   }
 
-  dotOf(local: LocalDot): Dot {
-    return { ...this.logs[Math.floor(local / DOT_LOG)]!.name, sequence: local % DOT_LOG };
+  toGlobalDot(local: LocalDot): Dot {
+    return { ...this.logs[Math.floor(local / DOTS_PER_LOG)]!.name, sequence: local % DOTS_PER_LOG };
   }
 
   /** Converts an operation id to this replica's numeric form, or returns null if the log is unknown. */
-  localOf({ author, epoch, sequence }: Dot): LocalDot | null {
+  toLocalDot({ author, epoch, sequence }: Dot): LocalDot | null {
     const log = this.log({ author, epoch });
-    return log === null ? null : dotOf(log.index, sequence);
+    return log === null ? null : makeDot(log.index, sequence);
   }
 
   log(name: LogName): Log | null {
-    return this.#named.get(keyOf(name)) ?? null;
+    return this.#logsByName.get(logKey(name)) ?? null;
   }
 
   /** Finds a log by its tag: the 16 hexadecimal digits with which memory ids begin. */
-  logOf(tag: string): Log | null {
+  logByTag(tag: string): Log | null {
     return this.logsTagged(Number.parseInt(tag.slice(0, 8), 16) | 0).find((log) => log.tag === tag) ?? null;
   }
 
   /** Returns the logs whose eight-byte id starts with these four bytes. There is rarely more than one. */
   logsTagged(low: number): readonly Log[] {
-    return this.#tagged.get(low) ?? [];
+    return this.#logsByLowId.get(low) ?? [];
   }
 
-  held(): readonly Held[] {
+  held(): readonly HeldOperations[] {
     return [...this.#waiting].map(([log, reason]) => ({ log: log.name, count: log.foldable - log.folded, reason }));
   }
 
@@ -176,37 +176,37 @@ export class Scope {
    * Verifies and applies a segment atomically. Operations that the replica already has are compared, and a mismatch freezes the
    * log. `stored` means that the segment comes from trusted storage, which skips the admission and quota checks.
    */
-  take(segment: Segment, now: number, stored = false): Taken {
+  take(segment: Segment, now: number, stored = false): TakeResult {
     const known = this.log(segment.name);
     const most = stored ? Infinity : this.#step;
-    const refused = (reason: LogRefusal | 'not-admitted'): Taken => ({ ok: false, reason, log: segment.name });
+    const refused = (reason: LogRefusal | 'not-admitted'): TakeResult => ({ ok: false, reason, log: segment.name });
     if (known === null) {
       const { admits = () => true } = this.options;
       if (this.logs.length >= LOGS_MAX) return refused('full');
       if (!stored && !admits(segment.name)) return this.#decline(segment.name, 'not-admitted');
     }
-    const log = known ?? this.#log(segment.name);
+    const log = known ?? this.#createLog(segment.name);
     if (segment.from > log.length) return refused('gap');
-    if (segment.from < log.base) return this.#takeBehind(segment, log, now, stored) ?? refused('bytes');
+    if (segment.from < log.base) return this.#takeAfterCompaction(segment, log, now, stored) ?? refused('bytes');
     const overlap = Math.min(segment.count, log.length - segment.from);
     if (overlap > 0) {
-      const parted = this.#compare(log, segment, overlap);
-      if (parted === 'bytes') return refused('bytes');
-      if (parted !== null) return this.#dispute(log, segment, parted, now) ?? refused('signature');
+      const forkAt = this.#compare(log, segment, overlap);
+      if (forkAt === 'bytes') return refused('bytes');
+      if (forkAt !== null) return this.#handleFork(log, segment, forkAt, now) ?? refused('signature');
       if (overlap === segment.count) {
-        this.#settle(now, most);
+        this.#applyWaiting(now, most);
         return { ok: true, added: 0, forked: false };
       }
     }
-    if (!stored && this.isOver(log, SPARE)) return this.#decline(segment.name, 'quota');
+    if (!stored && this.isOverQuota(log, QUOTA_HEADROOM)) return this.#decline(segment.name, 'quota');
     const appended = log.append(segment, overlap);
     if ('refused' in appended) {
-      this.#settle(now, most); // the overlap may have supplied missing payloads
+      this.#applyWaiting(now, most); // the overlap may have supplied missing payloads
       return refused(appended.refused);
     }
     this.declined.delete(log.tag);
-    use(log.usage, segment.count - overlap, segment.bytes.length);
-    if (known === null) this.#keep(log);
+    addUsage(log.usage, segment.count - overlap, segment.bytes.length);
+    if (known === null) this.#addLog(log);
     for (const name of appended.names) {
       // A 33-byte reference to an unknown log allocates about 4 kB, so it is charged to the author's quota.
       if (this.log(name) === null) log.usage.invented += 1;
@@ -214,23 +214,23 @@ export class Scope {
       const number = log.logs.push(index) - 1;
       if (!log.numbers.has(index)) log.numbers.set(index, number);
     }
-    for (const sequence of appended.erases) this.#foresee(log, sequence);
+    for (const sequence of appended.erases) this.#markEraseTargets(log, sequence);
     this.erasures += appended.erases.length;
-    this.headMoved(log);
+    this.updateHead(log);
     this.#waiting.set(log, 'early');
-    this.#settle(now, most);
+    this.#applyWaiting(now, most);
     return { ok: true, added: segment.count - overlap, forked: false };
   }
 
   /** Whether the log's author has used its quota, multiplied by `times`. */
-  isOver({ usage }: Log, times = 1): boolean {
-    const { quota = EVERYTHING } = this.options;
+  isOverQuota({ usage }: Log, times = 1): boolean {
+    const { quota = NO_QUOTA } = this.options;
     const bytes = usage.bytes + usage.invented * LOG_BYTES;
     return usage.operations >= quota.operations * times || bytes >= quota.bytes * times;
   }
 
-  #decline(log: LogName, reason: 'quota' | 'not-admitted'): Taken {
-    const tag = tagOf(firstOf(log, this.hash, this.options.crypto));
+  #decline(log: LogName, reason: 'quota' | 'not-admitted'): TakeResult {
+    const tag = logTag(initialChain(log, this.hash, this.options.crypto));
     if (this.declined.size < DECLINED_MAX) this.declined.set(tag, { log, reason });
     return { ok: false, reason, log };
   }
@@ -239,43 +239,43 @@ export class Scope {
    * Applies the part of a segment that lies after the log's compaction point, and ignores the rest. Returns null if it is
    * malformed.
    */
-  #takeBehind(segment: Segment, log: Log, now: number, stored: boolean): Taken | null {
-    const cut = log.base - segment.from;
-    if (cut >= segment.count) return { ok: true, added: 0, forked: false };
-    const offsets = segmentOffsets(segment, { ms: 0, count: -1 }, cut);
+  #takeAfterCompaction(segment: Segment, log: Log, now: number, stored: boolean): TakeResult | null {
+    const compactedCount = log.base - segment.from;
+    if (compactedCount >= segment.count) return { ok: true, added: 0, forked: false };
+    const offsets = segmentOffsets(segment, { ms: 0, count: -1 }, compactedCount);
     if (offsets === null) return null;
     const { count, bytes } = segment;
-    return this.take({ ...segment, from: log.base, count: count - cut, bytes: bytes.subarray(offsets.at(-1)) }, now, stored);
+    return this.take({ ...segment, from: log.base, count: count - compactedCount, bytes: bytes.subarray(offsets.at(-1)) }, now, stored);
   }
 
   /** Applies new results of `options.limit`. Takes O(logs) time, and starts a refold if an applied operation became invalid. */
   relimit(now: number): void {
-    let less = false;
+    let hasInvalidated = false;
     for (const log of this.logs) {
       log.limit = Math.max(log.base, this.options.limit?.(log.name) ?? Infinity);
-      less ||= log.folded > log.foldable;
+      hasInvalidated ||= log.folded > log.foldable;
       this.#waiting.set(log, 'early');
     }
-    if (less) this.foldAgain();
-    this.#settle(now);
+    if (hasInvalidated) this.startRefold();
+    this.#applyWaiting(now);
   }
 
   /** Whether the state is incomplete or includes invalid operations, so that `release` or `refold` has more to do. */
   get refolding(): boolean {
-    return this.#again !== null || this.#isSettling;
+    return this.#refoldSteps !== null || this.#hasUnapplied;
   }
 
   /** Continues a refold for this many operations or records. Returns false if none was in progress. */
   refold(steps: number): boolean {
-    if (this.#again === null) return false;
-    for (let left = steps; left > 0 && this.#again !== null; left--) if (this.#again.next().done === true) this.#again = null;
+    if (this.#refoldSteps === null) return false;
+    for (let left = steps; left > 0 && this.#refoldSteps !== null; left--) if (this.#refoldSteps.next().done === true) this.#refoldSteps = null;
     return true;
   }
 
   /** Starts a refold, which rebuilds the state from the beginning of every log. */
-  foldAgain(): void {
-    this.#again = this.fold.again();
-    this.fold.backlog?.noteAll([]);
+  startRefold(): void {
+    this.#refoldSteps = this.fold.refold();
+    this.fold.backlog?.enqueueAll([]);
     if (this.options.stepwise !== true) this.refold(Infinity);
   }
 
@@ -284,33 +284,33 @@ export class Scope {
     const claimed = claimedFork(proof);
     const known = this.log(claimed.name);
     // Already frozen at or before that point.
-    if (known !== null && known.frozenAt !== null && known.frozenAt <= Math.max(claimed.at, known.settled)) return false;
+    if (known !== null && known.frozenAt !== null && known.frozenAt <= Math.max(claimed.at, known.agreedLength)) return false;
     const fork = checkFork(proof, this.hash, this.options.crypto);
     if (fork === null || (this.log(fork.name) === null && this.options.admits?.(fork.name) === false)) return false;
     this.#freeze(this.ensure(fork.name), fork.at, proof);
-    this.#settle(now);
+    this.#applyWaiting(now);
     return true;
   }
 
   /** Applies held operations whose time has come. */
   release(now: number): void {
-    this.#settle(now, this.#step);
+    this.#applyWaiting(now, this.#step);
   }
 
   get #step(): number {
-    return this.options.stepwise === true ? SETTLED_MAX : Infinity;
+    return this.options.stepwise === true ? OPERATIONS_PER_STEP : Infinity;
   }
 
   /** Returns the log with this name, creating an empty one if needed. Use it only for local or verified names. */
   ensure(name: LogName): Log {
     const known = this.log(name);
     if (known !== null) return known;
-    const log = this.#log(name);
-    this.#keep(log);
+    const log = this.#createLog(name);
+    this.#addLog(log);
     return log;
   }
 
-  #log(name: LogName): Log {
+  #createLog(name: LogName): Log {
     const log = new Log(name, this.logs.length, this.hash, this.options.crypto, this.changed, this.keys);
     const author = hex(name.author);
     log.usage = this.#usage.get(author) ?? log.usage;
@@ -319,7 +319,7 @@ export class Scope {
   }
 
   /** Updates the log's element in the sketch of heads to match its signed length. */
-  headMoved(log: Log): void {
+  updateHead(log: Log): void {
     if (log.headKnown) this.heads.remove(log.headLow, log.headHigh);
     const { salt } = this.options;
     const signed = log.signed;
@@ -327,20 +327,20 @@ export class Scope {
     log.headKnown = signed > 0 || log.frozenAt !== null;
     if (!log.headKnown) return;
     // A frozen log is identified by its fork position alone, so that replicas with different branches compare as equal.
-    const what = frozen ? ~log.frozenAt! : signed === 0 ? 0 : log.highAt(signed - 1);
+    const headValue = frozen ? ~log.frozenAt! : signed === 0 ? 0 : log.highAt(signed - 1);
     log.headLow = log.low;
-    log.headHigh = mixed(what ^ salt[0], mixed(signed === 0 || frozen ? log.high : log.lowAt(signed - 1), salt[1]));
-    if (!frozen && log.frozenAt !== null) log.headHigh = mixed(log.headHigh, ~log.frozenAt);
+    log.headHigh = mixHash(headValue ^ salt[0], mixHash(signed === 0 || frozen ? log.high : log.lowAt(signed - 1), salt[1]));
+    if (!frozen && log.frozenAt !== null) log.headHigh = mixHash(log.headHigh, ~log.frozenAt);
     this.heads.add(log.headLow, log.headHigh);
   }
 
-  #keep(log: Log): void {
+  #addLog(log: Log): void {
     assert(log.index === this.logs.length, 'a log is kept under the number that it was made with');
     log.limit = this.options.limit?.(log.name) ?? Infinity;
     this.logs.push(log);
-    this.#named.set(keyOf(log.name), log);
-    const tagged = this.#tagged.get(log.low);
-    if (tagged === undefined) this.#tagged.set(log.low, [log]);
+    this.#logsByName.set(logKey(log.name), log);
+    const tagged = this.#logsByLowId.get(log.low);
+    if (tagged === undefined) this.#logsByLowId.set(log.low, [log]);
     else tagged.push(log);
   }
 
@@ -348,7 +348,7 @@ export class Scope {
    * Marks an erase operation's targets before it is applied. Otherwise a target that arrived without its payload would block its
    * log, which may be the log with the erase.
    */
-  #foresee(log: Log, sequence: number): void {
+  #markEraseTargets(log: Log, sequence: number): void {
     const operation = this.#operation;
     log.read(sequence, operation);
     const unlock = (target: Log, at: number): void => {
@@ -365,24 +365,24 @@ export class Scope {
   /**
    * Applies up to `most` waiting operations. It repeats while there is progress, because an erase in one log may unblock another.
    */
-  #settle(now: number, most = Infinity): void {
+  #applyWaiting(now: number, most = Infinity): void {
     let left = most;
-    for (let moved = true; moved && left > 0;) {
-      moved = false;
+    for (let progressed = true; progressed && left > 0;) {
+      progressed = false;
       for (const log of this.#waiting.keys()) {
         const before = log.folded;
         const reason = this.#advance(log, now, left);
         left -= log.folded - before;
-        moved ||= log.folded > before;
+        progressed ||= log.folded > before;
         if (reason === null) this.#waiting.delete(log);
         else this.#waiting.set(log, reason);
       }
     }
-    this.#isSettling = left <= 0 && this.early().length > 0;
+    this.#hasUnapplied = left <= 0 && this.early().length > 0;
   }
 
   /** Applies up to `most` operations of a log. Returns why it stopped, or null if none remain. */
-  #advance(log: Log, now: number, most: number): Held['reason'] | null {
+  #advance(log: Log, now: number, most: number): HeldOperations['reason'] | null {
     const { clock } = this.options;
     const end = log.foldable;
     // A log's timestamps increase, so if the last one is due, all are.
@@ -392,7 +392,7 @@ export class Scope {
       if (sequence >= until) return 'early';
       if (!due && clock.receive(log.stamp(sequence), now) > 0) return 'early';
       if (log.stripped.has(sequence) && !log.erasing.has(sequence)) return 'withheld';
-      this.fold.next(log);
+      this.fold.applyNext(log);
     }
     return null;
   }
@@ -402,7 +402,7 @@ export class Scope {
    * malformed. Also restores missing payloads from the segment.
    */
   #compare(log: Log, segment: Segment, overlap: number): number | 'bytes' | null {
-    const own = log.bytes.subarray(log.startOf(segment.from), log.startOf(segment.from + overlap));
+    const own = log.bytes.subarray(log.startOffset(segment.from), log.startOffset(segment.from + overlap));
     if (segment.stripped.length === 0 && equalBytes(own, segment.bytes.subarray(0, own.length))) {
       if (![...log.stripped].some((each) => each >= segment.from && each < segment.from + overlap)) return null;
     }
@@ -420,30 +420,30 @@ export class Scope {
       const payload = theirs.subarray(header);
       const hash = stripped.has(sequence) ? payload : this.options.crypto.hash(payload);
       if (!equalBytes(hash, log.payloadHash(sequence))) return sequence;
-      if (!stripped.has(sequence) && !log.erasing.has(sequence)) log.fill(sequence, payload);
+      if (!stripped.has(sequence) && !log.erasing.has(sequence)) log.restorePayload(sequence, payload);
     }
     return null;
   }
 
-  #dispute(log: Log, segment: Segment, at: number, now: number): Taken | null {
+  #handleFork(log: Log, segment: Segment, at: number, now: number): TakeResult | null {
     const proof = proveFork(log, segment, at, this.options.crypto);
     if (proof === null) return null;
     this.#freeze(log, at, proof);
-    this.#settle(now);
+    this.#applyWaiting(now);
     return { ok: true, added: 0, forked: true };
   }
 
-  #freeze(log: Log, parted: number, proof: Uint8Array): void {
-    const at = Math.max(parted, log.settled);
+  #freeze(log: Log, forkAt: number, proof: Uint8Array): void {
+    const at = Math.max(forkAt, log.agreedLength);
     if (log.frozenAt !== null && log.frozenAt <= at) return;
     log.frozenAt = at;
     this.forks.set(log, proof);
     this.changed.add(log);
-    this.headMoved(log);
-    if (log.folded > at) this.foldAgain();
+    this.updateHead(log);
+    if (log.folded > at) this.startRefold();
   }
 }
 
-function keyOf({ author, epoch }: LogName): string {
+function logKey({ author, epoch }: LogName): string {
   return `${hex(author)}/${epoch}`;
 }

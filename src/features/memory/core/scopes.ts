@@ -3,7 +3,7 @@
  * transaction of the input that caused it. One hybrid clock timestamps the writes in all scopes.
  *
  * A scope's operation logs are loaded and verified by the first call that returns it. Until then it is "lazy" (only its summary
- * is in RAM) or "dormant" (only its name is). `holderOf` and `toCreate` work without loading it. The latter appends through a
+ * is in RAM) or "dormant" (only its name is). `findScopeName` and `getForCreate` work without loading it. The latter appends through a
  * "tail", a small temporary replica (see `lazy-scope.ts`).
  *
  * An entry (`EngramRecord`) is the readable form of a memory, derived from its operations.
@@ -14,37 +14,37 @@ import { assert, concat, equalJson, hex, type Json, type Millis, utf8 } from '..
 import { eachRecord, type Effects, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { HybridClock } from '../../../core/structures/index.ts';
-import { ALONE, counted, isLocal, mayAuthor, maySpeakFor, type ScopeSettings, wholeOf } from './access.ts';
-import { emptySummary, type ScopeSummary, SUMMARY_TABLE, withLogs } from './cold-summary.ts';
-import { Watched, WATCHED_TABLE } from './cold-watched.ts';
+import { DEFAULT_SCOPE_SETTINGS, validOperationCount, isInstanceScope, mayAuthor, mayWriteAs, type ScopeSettings, baseScopeName } from './access.ts';
+import { emptySummary, type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './cold-summary.ts';
+import { WatchedEntries, WATCHED_TABLE } from './cold-watched.ts';
 import type { StoredScopes } from './dormant-scopes.ts';
-import { prefixOf } from './durable.ts';
-import { ENGRAM_FIELDS, type EngramDraft } from './engram.ts';
-import { EngramScope, type Refreshed, type ScopeRules } from './engram-scope.ts';
+import { scopeKeyPrefix } from './durable.ts';
+import { ENTRY_FIELDS, type EntryDraft } from './engram.ts';
+import { EntryScope, type EntryChanges, type ScopeRules } from './engram-scope.ts';
 import { GroupKeys, type KeyBoxes, readBoxed } from './group-keys.ts';
 import { LazyScope } from './lazy-scope.ts';
 import type { Log } from './log.ts';
 import { openScope, type Quota } from './scope.ts';
 import { scopeHash, type ScopeTerms } from './terms.ts';
 import type { CustomFold } from './view.ts';
-import { Voices } from './voices.ts';
+import { AgentKeys } from './voices.ts';
 
 export const AHEAD_MS_MAX = 5_000; // tolerated clock skew; operations dated further ahead are held back, never rejected
 
 const UNIVERSAL = 'universal';
 const PARTS_MAX = 1024; // partitions per scope
-const SHOWN_MAX = 16; // entries derived per turn: about a millisecond if they are encrypted
+const ENTRIES_PER_TURN = 16; // entries derived per turn: about a millisecond if they are encrypted
 const REFOLDED_MAX = 500; // operations refolded per turn: also about a millisecond
 const TAILS_MAX = 1024; // about 25 kB each, and every end user has a scope
 const TAG = /^[\da-f]{16}$/;
 /** How often to check whether future-dated operations have become due. */
-const EARLY_EVERY: Millis = 1000;
+const FUTURE_CHECK_MS: Millis = 1000;
 /** By scope, the recovery mark that says which operations have not been derived into entries yet. */
-const UNSHOWN_TABLE = 'unshown';
+const BACKLOG_MARK_TABLE = 'unshown';
 const GENERATION_TABLE = 'generation';
-/** Tables whose keys start with the scope's hash. Those in `PAIRED` are keyed by host and scope name. */
-const KEYED: ReadonlySet<string> = new Set(['log', UNSHOWN_TABLE, GENERATION_TABLE]);
-const PAIRED: ReadonlySet<string> = new Set(['peer', 'held']);
+/** Tables whose keys start with the scope's hash. Those in `PEER_KEYED_TABLES` are keyed by host and scope name. */
+const HASH_KEYED_TABLES: ReadonlySet<string> = new Set(['log', BACKLOG_MARK_TABLE, GENERATION_TABLE]);
+const PEER_KEYED_TABLES: ReadonlySet<string> = new Set(['peer', 'held']);
 /** The relation of the entries in a federation's control scope that deliver a group key to a host. */
 export const GROUP_KEY = 'federation:key';
 
@@ -74,20 +74,20 @@ export interface ScopesOptions {
 
 type Out = Pick<Effects, 'put'>;
 
-interface Flushed extends Refreshed {
-  readonly scope: EngramScope;
+interface Flushed extends EntryChanges {
+  readonly scope: EntryScope;
   /** Whether the scope has new operations that other replicas may lack. */
   readonly moved: boolean;
   /** Whether the scope has just finished deriving its backlog after a crash or a snapshot merge. */
   readonly whole: boolean;
 }
 
-export class Scopes {
+export class ScopeRegistry {
   /** The time of the current input. It is used when a scope is loaded on demand. */
   now: Millis = 0;
   readonly #options: ScopesOptions;
-  readonly #own: string;
-  readonly #open: Map<string, EngramScope> = new Map();
+  readonly #ownKey: string;
+  readonly #loadedScopes: Map<string, EntryScope> = new Map();
   /** Scopes that are not loaded. `#appended` has those of them that were written since the last `flush`. */
   readonly #lazy: Map<string, LazyScope> = new Map();
   readonly #appended: Set<LazyScope> = new Set();
@@ -99,40 +99,40 @@ export class Scopes {
   readonly #unreported: Flushed[] = [];
   /** The summaries as last stored. */
   readonly #summaries: Map<string, ScopeSummary> = new Map();
-  readonly #watched: Watched = new Watched();
-  /** Pairs of key and agent that have already been passed to `#voices`. */
-  readonly #met: Set<string> = new Set();
+  readonly #watched: WatchedEntries = new WatchedEntries();
+  /** Pairs of key and agent that have already been passed to `#agentKeys`. */
+  readonly #knownAgentKeys: Set<string> = new Set();
   #stored: RecordSource;
   readonly #settings: Map<string, ScopeSettings> = new Map();
-  readonly #shared: Set<string> = new Set();
+  readonly #federated: Set<string> = new Set();
   /** The names of each partitioned scope's partitions. */
-  readonly #parts: Map<string, Set<string>> = new Map();
+  readonly #partitions: Map<string, Set<string>> = new Map();
   /** Scope names by log tag, which is the prefix of a memory's id. */
-  readonly #homes: Map<string, string> = new Map();
-  readonly #dirty: Set<EngramScope> = new Set();
+  readonly #scopeByTag: Map<string, string> = new Map();
+  readonly #dirty: Set<EntryScope> = new Set();
   /** By scope hash, how often a snapshot merge has replaced the scope. The number is part of the keys of its stored logs. */
   readonly #generations: Map<string, number> = new Map();
   /** Scopes that are still deriving their backlog after a crash or a snapshot merge. */
-  readonly #restored: Set<EngramScope> = new Set();
+  readonly #recovering: Set<EntryScope> = new Set();
   /** Scopes with erased text that stale entries may still contain. */
-  readonly #erased: Set<EngramScope> = new Set();
+  readonly #erased: Set<EntryScope> = new Set();
   /** Scopes with operations that are future-dated or wait for the next step. */
-  readonly #early: Set<EngramScope> = new Set();
+  readonly #withHeldOperations: Set<EntryScope> = new Set();
   /** The group keys of encrypted scopes. */
   readonly #groupKeys: Map<string, GroupKeys> = new Map();
-  readonly #voices: Voices;
+  readonly #agentKeys: AgentKeys;
   readonly #clock: HybridClock = new HybridClock(AHEAD_MS_MAX);
 
   constructor(options: ScopesOptions, stored: RecordSource) {
     this.#stored = stored;
     this.#options = options;
-    this.#own = hex(options.keys.publicKey);
-    this.#voices = new Voices(options.voters);
-    for (const agent of options.residents) this.#meet(agent, this.#own);
+    this.#ownKey = hex(options.keys.publicKey);
+    this.#agentKeys = new AgentKeys(options.voters);
+    for (const agent of options.residents) this.#addAgentKey(agent, this.#ownKey);
   }
 
   /**
-   * Restores the registry from the records of all tables except `log` and `engram`, which are read from `stored`. Loads only the
+   * Restores the registry from the records of all tables except `log` and `entry`, which are read from `stored`. Loads only the
    * scopes that cannot be lazy, have unfinished work or have no summary yet. Returns the watched memories, which the actor needs
    * at startup.
    */
@@ -140,8 +140,8 @@ export class Scopes {
     this.#stored = stored;
     const marks = new Map<string, Json>();
     for (const { table, key, value } of records) {
-      if (table === 'scope') this.#keep(key, value as unknown as ScopeSettings);
-      else if (table === UNSHOWN_TABLE) marks.set(key, value);
+      if (table === 'scope') this.#setSettings(key, value as unknown as ScopeSettings);
+      else if (table === BACKLOG_MARK_TABLE) marks.set(key, value);
       else if (table === GENERATION_TABLE) this.#generations.set(key, value as number);
       else if (table === SUMMARY_TABLE) this.#summaries.set(key, value as unknown as ScopeSummary);
       else if (table === WATCHED_TABLE) this.#watched.load(key);
@@ -150,26 +150,26 @@ export class Scopes {
     const isListed = [...this.#settings.keys()].every((name) => this.#summaries.has(name));
     const { deferred } = this.#options;
     const watched = isListed ? this.#watched.read(stored, deferred) : this.#watched.rebuild(stored, deferred);
-    for (const engram of watched) if (engram.relation === GROUP_KEY) this.hearKey(engram);
+    for (const entry of watched) if (entry.relation === GROUP_KEY) this.receiveKey(entry);
     for (const { scope, authors, stamp } of this.#summaries.values()) {
-      for (const key of authors) this.#meet(wholeOf(scope), key);
+      for (const key of authors) this.#addAgentKey(baseScopeName(scope), key);
       this.#clock.receive(stamp, this.now);
     }
     const eager: string[] = [];
     for (const name of this.#settings.keys()) {
-      const [summary, mark] = [this.#summaries.get(name), marks.get(this.#keyOf(name))];
+      const [summary, mark] = [this.#summaries.get(name), marks.get(this.#keyForName(name))];
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
       if (summary?.isEager !== false || mark !== undefined || !this.#options.isLazy(name, this.settings(name))) eager.push(name);
     }
     for (const name of cold?.dormant ?? []) {
-      this.#keep(name, ALONE);
+      this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
       this.#dormant.add(name);
-      const mark = marks.size === 0 ? undefined : marks.get(this.#keyOf(name));
-      if (mark !== undefined) eager.push(this.#lazyOf(name, mark)!.summary.scope);
+      const mark = marks.size === 0 ? undefined : marks.get(this.#keyForName(name));
+      if (mark !== undefined) eager.push(this.#lazyScope(name, mark)!.summary.scope);
     }
     if (cold?.stamp != null) this.#clock.receive(cold.stamp, this.now);
     for (const name of eager) this.#load(name);
-    this.#voices.moved = false; // the stored entries already reflect these agents and keys
+    this.#agentKeys.needsRecheck = false; // the stored entries already reflect these agents and keys
     return watched;
   }
 
@@ -190,7 +190,7 @@ export class Scopes {
   }
 
   /** Whether this host has the custom merge function with this name. */
-  folds(name: string): boolean {
+  hasFold(name: string): boolean {
     return this.#options.folds.has(name);
   }
 
@@ -199,47 +199,47 @@ export class Scopes {
   }
 
   /** Returns the group keys of an encrypted scope, which all its partitions share. */
-  keysOf(name: string): GroupKeys {
-    const whole = wholeOf(name);
-    const known = this.#groupKeys.get(whole) ?? new GroupKeys(this.#options.crypto);
-    this.#groupKeys.set(whole, known);
+  groupKeysFor(name: string): GroupKeys {
+    const baseName = baseScopeName(name);
+    const known = this.#groupKeys.get(baseName) ?? new GroupKeys(this.#options.crypto);
+    this.#groupKeys.set(baseName, known);
     return known;
   }
 
   /** Processes a control entry that delivers a group key. Returns the loaded scopes in which it makes more payloads readable. */
-  hearKey({ scope, text }: memory.EngramRecord): readonly string[] {
+  receiveKey({ scope, text }: memory.EngramRecord): readonly string[] {
     const id = scope.slice('control/'.length);
     const boxed = readBoxed(text);
     if (boxed === null) return [];
-    for (const name of this.withParts(`collective/${id}`)) this.#load(name); // only the logs say which keys are needed
-    const keys = this.keysOf(`collective/${id}`);
+    for (const name of this.withPartitions(`collective/${id}`)) this.#load(name); // only the logs say which keys are needed
+    const keys = this.groupKeysFor(`collective/${id}`);
     keys.latest = Math.max(keys.latest, boxed.number);
     const key = this.#options.boxes.open(id, boxed);
-    return key !== null && keys.learn(boxed.number, key)
-      ? this.withParts(`collective/${id}`).filter((each) => this.#open.has(each))
+    return key !== null && keys.addKey(boxed.number, key)
+      ? this.withPartitions(`collective/${id}`).filter((each) => this.#loadedScopes.has(each))
       : [];
   }
 
   /** Returns the names of the scopes that belong to federations. */
-  shared(): Iterable<string> {
-    return this.#shared;
+  federatedNames(): Iterable<string> {
+    return this.#federated;
   }
 
   /** Returns the scope's name, followed by those of its partitions. */
-  withParts(name: string): readonly string[] {
-    return [name, ...(this.#parts.get(name) ?? [])];
+  withPartitions(name: string): readonly string[] {
+    return [name, ...(this.#partitions.get(name) ?? [])];
   }
 
   settings(name: string): ScopeSettings {
-    return this.#settings.get(wholeOf(name)) ?? ALONE;
+    return this.#settings.get(baseScopeName(name)) ?? DEFAULT_SCOPE_SETTINGS;
   }
 
   configure(name: string, settings: ScopeSettings, now: Millis, out: Out): void {
-    for (const each of this.withParts(name)) this.#load(each); // load under the old settings, with which its entries were derived
+    for (const each of this.withPartitions(name)) this.#load(each); // load under the old settings, with which its entries were derived
     const before = this.settings(name);
-    this.#keep(name, settings);
+    this.#setSettings(name, settings);
     out.put('scope', name, settings as unknown as Json);
-    const scope = this.#opened(name);
+    const scope = this.#getOrCreate(name);
     this.#summarize(scope, [], out);
     if (before.former.length === 0 && settings.former.length === 0) return;
     scope.scope.relimit(now);
@@ -247,98 +247,98 @@ export class Scopes {
   }
 
   /** Returns a scope for reading, loading it if needed, or null if this host does not have it. */
-  get(name: string): EngramScope | null {
+  get(name: string): EntryScope | null {
     this.#load(name);
-    const known = this.#open.get(name);
-    const whole = wholeOf(name);
-    if (known !== undefined || whole === name || !this.#settings.has(whole)) return known ?? null;
+    const known = this.#loadedScopes.get(name);
+    const baseName = baseScopeName(name);
+    if (known !== undefined || baseName === name || !this.#settings.has(baseName)) return known ?? null;
     // Another host has started a new partition of a scope that both replicate.
-    const parts = this.#parts.get(whole) ?? new Set();
+    const parts = this.#partitions.get(baseName) ?? new Set();
     if (parts.size >= PARTS_MAX) return null;
-    this.#parts.set(whole, parts.add(name));
-    return this.#opened(name);
+    this.#partitions.set(baseName, parts.add(name));
+    return this.#getOrCreate(name);
   }
 
   /** Returns a scope for writing, creating it if needed. The next `flush` stores its changes. */
-  use(name: string, out: Out): EngramScope {
-    if (!this.#settings.has(name)) this.configure(name, ALONE, 0, out);
-    const scope = this.#opened(name);
+  getForWrite(name: string, out: Out): EntryScope {
+    if (!this.#settings.has(name)) this.configure(name, DEFAULT_SCOPE_SETTINGS, 0, out);
+    const scope = this.#getOrCreate(name);
     this.#dirty.add(scope);
     return scope;
   }
 
-  /** Like `use`, but only to create this memory. The scope is not loaded unless the memory depends on others in it. */
-  toCreate(name: string, draft: EngramDraft, out: Out): EngramScope {
+  /** Like `getForWrite`, but only to create this memory. The scope is not loaded unless the memory depends on others in it. */
+  getForCreate(name: string, draft: EntryDraft, out: Out): EntryScope {
     const { type, relation = null, sources = [] } = draft;
-    if (this.#dependsOnOthers({ type, relation, sources })) return this.use(name, out);
-    const isNew = !this.#settings.has(name) && !this.#open.has(name);
+    if (this.#dependsOnOthers({ type, relation, sources })) return this.getForWrite(name, out);
+    const isNew = !this.#settings.has(name) && !this.#loadedScopes.has(name);
     if (isNew && this.#options.isLazy(name, this.settings(name))) {
-      this.#keep(name, ALONE);
-      out.put('scope', name, ALONE as unknown as Json);
+      this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
+      out.put('scope', name, DEFAULT_SCOPE_SETTINGS as unknown as Json);
       this.#lazy.set(name, new LazyScope(emptySummary(name), this.#stored));
     }
-    const lazy = this.#lazyOf(name);
+    const lazy = this.#lazyScope(name);
     const { operations, bytes } = this.#options.quota;
-    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes) return this.use(name, out);
+    if (lazy === undefined || lazy.summary.operations >= operations || lazy.summary.bytes >= bytes) return this.getForWrite(name, out);
     this.#appended.add(lazy);
     return lazy.tail((logs) => this.#make(name, null, logs));
   }
 
   /** Creates an empty next generation of the scope, into which a snapshot is merged while the current one stays in use. */
-  arriving(name: string): EngramScope {
-    return this.#make(name, (this.#generations.get(keyOf(this.#opened(name))) ?? 0) + 1);
+  createNextGeneration(name: string): EntryScope {
+    return this.#make(name, (this.#generations.get(scopeStorageKey(this.#getOrCreate(name))) ?? 0) + 1);
   }
 
-  /** Replaces a scope with its next generation. Returns the old one, which the caller passes to `tidy`. */
-  replace(name: string, scope: EngramScope, { now, out }: { readonly now: Millis; readonly out: Out }): EngramScope {
-    const before = this.#opened(name);
-    const key = keyOf(scope);
+  /** Replaces a scope with its next generation. Returns the old one, which the caller passes to `cleanUpReplaced`. */
+  replace(name: string, scope: EntryScope, { now, out }: { readonly now: Millis; readonly out: Out }): EntryScope {
+    const before = this.#getOrCreate(name);
+    const key = scopeStorageKey(scope);
     const generation = (this.#generations.get(key) ?? 0) + 1;
     this.#generations.set(key, generation);
     out.put(GENERATION_TABLE, key, generation);
-    this.#open.set(name, scope);
+    this.#loadedScopes.set(name, scope);
     scope.scope.relimit(now); // a member may have left during the merge
     this.#dirty.delete(before);
-    this.#early.delete(before);
+    this.#withHeldOperations.delete(before);
     this.#erased.delete(before);
-    this.#restored.delete(before);
-    this.#restored.add(scope); // conflicts that the snapshot resolved are closed once all entries are derived
+    this.#recovering.delete(before);
+    this.#recovering.add(scope); // conflicts that the snapshot resolved are closed once all entries are derived
     this.#dirty.add(scope);
-    for (const log of scope.scope.logs) this.#heard(log, name);
+    for (const log of scope.scope.logs) this.#indexLog(log, name);
     this.#summarize(scope, scope.scope.logs, out);
     return before;
   }
 
   /** Cleans up after a replaced scope, one record per step: refreshes or deletes its entries, and deletes its stored logs. */
-  *tidy(before: EngramScope, put: Out['put']): Generator<void, void> {
-    const now = this.#opened(before.name);
+  *cleanUpReplaced(before: EntryScope, put: Out['put']): Generator<void, void> {
+    const current = this.#getOrCreate(before.name);
     for (const record of before.scope.fold.records()) {
-      const id = before.idOf(record);
-      if (!now.touch(id)) put(contract.ENGRAM_TABLE, id, null);
+      const id = before.entryId(record);
+      if (!current.invalidate(id)) put(contract.ENGRAM_TABLE, id, null);
       yield;
     }
-    yield* before.logs.forget((key) => put('log', key, null));
+    yield* before.logs.dropAll((key) => put('log', key, null));
   }
 
   /** Returns the scope of the memory with this id, loading it if needed, or null if it is unknown. */
-  of(id: string): EngramScope | null {
-    const name = this.#homeOf(id) ?? '';
+  findByEntryId(id: string): EntryScope | null {
+    const name = this.#scopeNameForId(id) ?? '';
     this.#load(name);
-    return this.#open.get(name) ?? null;
+    return this.#loadedScopes.get(name) ?? null;
   }
 
   /** Returns the name of the scope in which a committed memory is still readable, or null. Loads no scope. */
-  holderOf(id: string): string | null {
-    const name = this.#homeOf(id);
+  findScopeName(id: string): string | null {
+    const name = this.#scopeNameForId(id);
     if (name === null) return null;
-    return (this.#open.get(name)?.has(id) ?? this.#stored.get(contract.ENGRAM_TABLE, id) !== null) ? name : null;
+    return (this.#loadedScopes.get(name)?.has(id) ?? this.#stored.get(contract.ENGRAM_TABLE, id) !== null) ? name : null;
   }
 
   /**
    * Signs and stores the operations written or received since the last call, and derives the entries of local writes. With
-   * `more`, also derives a batch of the backlog.
+   * `deriveBacklog`, also derives a batch of the backlog.
    */
-  flush(now: Millis, out: Out, more: boolean): readonly Flushed[] {
+  flush(now: Millis, out: Out, deriveBacklog: boolean): readonly Flushed[] {
     const all: Flushed[] = [];
     for (const lazy of this.#appended) {
       this.#appended.delete(lazy);
@@ -352,9 +352,9 @@ export class Scopes {
       lazy.dropTail();
     }
     all.unshift(...this.#unreported.splice(0));
-    const work = { left: more ? SHOWN_MAX : 0 };
-    for (const scope of this.#early) {
-      if (!more && scope.scope.refolding) continue; // a large batch arrived, which is applied in turns of its own
+    const work = { left: deriveBacklog ? ENTRIES_PER_TURN : 0 };
+    for (const scope of this.#withHeldOperations) {
+      if (!deriveBacklog && scope.scope.refolding) continue; // a large batch arrived, which is applied in turns of its own
       scope.scope.release(now);
       this.#dirty.add(scope);
     }
@@ -362,46 +362,46 @@ export class Scopes {
       const erased = [...scope.scope.changed].some((log) => [...log.rewritten].some((each) => log.stripped.has(each)));
       scope.sign();
       const moved = scope.scope.changed.size > 0;
-      for (const log of scope.scope.changed) this.#heard(log, scope.name);
-      if (more && scope.scope.refold(REFOLDED_MAX)) work.left = 0;
+      for (const log of scope.scope.changed) this.#indexLog(log, scope.name);
+      if (deriveBacklog && scope.scope.refold(REFOLDED_MAX)) work.left = 0;
       const refreshed = scope.refresh(work);
       // Request a scrub of the store's files now, and again once the last entry with the erased text is gone.
       if (erased) this.#erased.add(scope);
-      if (erased || (this.#erased.has(scope) && !scope.behind)) out.put(contract.ERASED_TABLE, keyOf(scope), scope.name);
-      if (!scope.behind) this.#erased.delete(scope);
+      if (erased || (this.#erased.has(scope) && !scope.hasStaleEntries)) out.put(contract.ERASED_TABLE, scopeStorageKey(scope), scope.name);
+      if (!scope.hasStaleEntries) this.#erased.delete(scope);
       this.#store(refreshed, out);
       if (moved) this.#summarize(scope, scope.scope.changed, out);
       scope.logs.save((key, value) => out.put('log', key, value));
-      const mark = scope.mark();
-      if (mark !== undefined) out.put(UNSHOWN_TABLE, keyOf(scope), mark);
-      if (!scope.behind) this.#dirty.delete(scope);
-      const whole = !scope.behind && this.#restored.delete(scope);
-      if (scope.scope.early().length > 0) this.#early.add(scope);
-      else this.#early.delete(scope);
+      const mark = scope.takeRecoveryMark();
+      if (mark !== undefined) out.put(BACKLOG_MARK_TABLE, scopeStorageKey(scope), mark);
+      if (!scope.hasStaleEntries) this.#dirty.delete(scope);
+      const whole = !scope.hasStaleEntries && this.#recovering.delete(scope);
+      if (scope.scope.early().length > 0) this.#withHeldOperations.add(scope);
+      else this.#withHeldOperations.delete(scope);
       all.push({ ...refreshed, scope, moved, whole });
     }
-    for (const name of this.#voices.moved ? this.withParts(UNIVERSAL) : []) {
-      const scope = this.#open.get(name);
+    for (const name of this.#agentKeys.needsRecheck ? this.withPartitions(UNIVERSAL) : []) {
+      const scope = this.#loadedScopes.get(name);
       if (scope === undefined) continue;
-      scope.lookAgain();
+      scope.invalidateAll();
       this.#dirty.add(scope);
     }
-    this.#voices.moved = false;
+    this.#agentKeys.needsRecheck = false;
     return all;
   }
 
   /** Whether some changes are not visible to readers yet. */
-  get behind(): boolean {
+  get hasPendingWork(): boolean {
     return this.#dirty.size + this.#appended.size + this.#unreported.length > 0;
   }
 
   /** Returns when `flush` should run again even without input, or null if there is no need. */
-  next(now: Millis): Millis | null {
-    if (this.behind) return now + 1; // let other inputs go first
-    return this.#early.size > 0 ? now + EARLY_EVERY : null;
+  nextFlushAt(now: Millis): Millis | null {
+    if (this.hasPendingWork) return now + 1; // let other inputs go first
+    return this.#withHeldOperations.size > 0 ? now + FUTURE_CHECK_MS : null;
   }
 
-  #lazyOf(name: string, mark?: Json): LazyScope | undefined {
+  #lazyScope(name: string, mark?: Json): LazyScope | undefined {
     if (this.#dormant.has(name) && !this.#lazy.has(name)) {
       const summary = this.#stored.get(SUMMARY_TABLE, name) as unknown as ScopeSummary | null;
       if (summary !== null) this.#summaries.set(name, summary);
@@ -412,35 +412,35 @@ export class Scopes {
 
   /** Verifies and folds the logs of a scope, unless it is loaded already. O(operations). */
   #load(name: string): void {
-    const lazy = this.#lazyOf(name);
+    const lazy = this.#lazyScope(name);
     if (lazy === undefined) return;
     const { deferred, onLoaded } = this.#options;
     if (this.#appended.delete(lazy)) this.#unreported.push(this.#flushTail(lazy, deferred));
     const scope = this.#make(name, null);
-    const records = lazy.logs(keyOf(scope));
+    const records = lazy.logs(scopeStorageKey(scope));
     const damaged = scope.load(records, lazy.mark, this.now);
     const isReplaced = lazy.mark === 'all' && damaged.length === 0;
-    for (const engram of this.#engramsOf(scope, isReplaced)) {
-      const { id, author, values } = engram;
-      if (wholeOf(name) === UNIVERSAL) this.#voices.used(author);
+    for (const entry of this.#storedEntries(scope, isReplaced)) {
+      const { id, author, values } = entry;
+      if (baseScopeName(name) === UNIVERSAL) this.#agentKeys.markUsed(author);
       // Only entries that depend on others, are contested or have an unconfirmed author are derived again. The rest stay as
       // stored.
-      if (!isReplaced && !this.#dependsOnOthers(engram) && values.length === 0 && !author.startsWith('key/')) continue;
-      if (!scope.touch(id) && isReplaced) deferred.put(contract.ENGRAM_TABLE, id, null);
+      if (!isReplaced && !this.#dependsOnOthers(entry) && values.length === 0 && !author.startsWith('key/')) continue;
+      if (!scope.invalidate(id) && isReplaced) deferred.put(contract.ENGRAM_TABLE, id, null);
     }
     // Update the registry only now, because reading the store may throw.
     this.#lazy.delete(name);
     const wasDormant = this.#dormant.delete(name);
-    this.#open.set(name, scope);
+    this.#loadedScopes.set(name, scope);
     // Delete the logs of other generations: those of a replaced scope, or of an unfinished merge.
     for (const { key } of records) if (!key.startsWith(scope.logs.prefix)) deferred.put('log', key, null);
     if (damaged.length > 0) deferred.measure('skein_memory_damaged_records_total', damaged.length);
-    for (const log of scope.scope.logs) this.#heard(log, name);
+    for (const log of scope.scope.logs) this.#indexLog(log, name);
     // Logs that changed while loading still hold erased text in the store, and the host may stop before it writes them again.
     const isEager = damaged.length > 0 || scope.scope.changed.size > 0;
     this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager });
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
-    if (lazy.mark !== undefined) this.#restored.add(scope);
+    if (lazy.mark !== undefined) this.#recovering.add(scope);
     else scope.refresh();
     if (isUnfinished) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
@@ -450,11 +450,11 @@ export class Scopes {
    * Yields the scope's stored entries. With `isReplaced`, includes those of logs that the scope no longer has, which takes a scan
    * of all memories.
    */
-  *#engramsOf(scope: EngramScope, isReplaced: boolean): Generator<memory.EngramRecord, void> {
+  *#storedEntries(scope: EntryScope, isReplaced: boolean): Generator<memory.EngramRecord, void> {
     for (const prefix of isReplaced ? [''] : scope.scope.logs.map(({ tag }) => tag)) {
       for (const { value } of eachRecord(this.#stored, contract.ENGRAM_TABLE, prefix)) {
-        const engram = value as unknown as memory.EngramRecord;
-        if (engram.scope === scope.name) yield engram;
+        const entry = value as unknown as memory.EngramRecord;
+        if (entry.scope === scope.name) yield entry;
       }
     }
   }
@@ -468,11 +468,11 @@ export class Scopes {
     return type === 'procedural' || sources.length > 0 || (relation !== null && this.#options.rules.functional.has(relation));
   }
 
-  #store({ engrams, gone }: Refreshed, out: Out): void {
-    for (const engram of engrams) {
-      this.#homes.set(engram.id.slice(0, 16), engram.scope);
-      out.put(contract.ENGRAM_TABLE, engram.id, engram as unknown as Json);
-      this.#watched.note(engram, out);
+  #store({ engrams, gone }: EntryChanges, out: Out): void {
+    for (const entry of engrams) {
+      this.#scopeByTag.set(entry.id.slice(0, 16), entry.scope);
+      out.put(contract.ENGRAM_TABLE, entry.id, entry as unknown as Json);
+      this.#watched.update(entry, out);
     }
     for (const id of gone) {
       out.put(contract.ENGRAM_TABLE, id, null);
@@ -481,16 +481,16 @@ export class Scopes {
   }
 
   #flushTail(lazy: LazyScope, out: Out): Flushed {
-    const flushed = lazy.flush(this.#own, (key, value) => out.put('log', key, value));
+    const flushed = lazy.flush(this.#ownKey, (key, value) => out.put('log', key, value));
     const { scope, authors } = lazy.summary;
     this.#store(flushed, out);
     this.#putSummary(lazy.summary, out);
-    for (const key of authors) this.#meet(wholeOf(scope), key);
+    for (const key of authors) this.#addAgentKey(baseScopeName(scope), key);
     return { ...flushed, moved: false, whole: false };
   }
 
-  #summarize({ name, scope }: EngramScope, logs: Iterable<Log>, out: Out, from = this.#summaries.get(name)): void {
-    const summary = withLogs(from ?? emptySummary(name), logs, this.#own);
+  #summarize({ name, scope }: EntryScope, logs: Iterable<Log>, out: Out, from = this.#summaries.get(name)): void {
+    const summary = summaryWithLogs(from ?? emptySummary(name), logs, this.#ownKey);
     this.#putSummary(scope.forks.size > 0 ? { ...summary, isEager: true } : summary, out);
   }
 
@@ -504,56 +504,56 @@ export class Scopes {
    * Returns the name of the scope that has the log in an id. If the log has no stored entry, this takes one lookup per unloaded
    * scope.
    */
-  #homeOf(id: string): string | null {
+  #scopeNameForId(id: string): string | null {
     const tag = id.slice(0, 16);
-    const known = this.#homes.get(tag);
+    const known = this.#scopeByTag.get(tag);
     if (known !== undefined || this.#lazy.size + this.#dormant.size === 0 || !TAG.test(tag)) return known ?? null;
     const [first] = this.#stored.scan(contract.ENGRAM_TABLE, { prefix: tag, limit: 1 });
-    const holds = (name: string): boolean => {
-      const key = this.#keyOf(name);
-      const prefix = `${prefixOf(key, this.#generations.get(key) ?? 0)}/${tag}/`;
+    const hasLog = (name: string): boolean => {
+      const key = this.#keyForName(name);
+      const prefix = `${scopeKeyPrefix(key, this.#generations.get(key) ?? 0)}/${tag}/`;
       return this.#stored.scan('log', { prefix, limit: 1 }).length > 0;
     };
     const name =
-      (first?.value as unknown as memory.EngramRecord | undefined)?.scope ?? [...this.#lazy.keys(), ...this.#dormant].find(holds);
+      (first?.value as unknown as memory.EngramRecord | undefined)?.scope ?? [...this.#lazy.keys(), ...this.#dormant].find(hasLog);
     if (name === undefined || this.isLoaded(name)) return null;
-    this.#homes.set(tag, name);
+    this.#scopeByTag.set(tag, name);
     return name;
   }
 
-  #keyOf(name: string): string {
-    return hex(scopeHash(termsOf(name), this.#options.crypto).subarray(0, 8));
+  #keyForName(name: string): string {
+    return hex(scopeHash(memoryScopeTerms(name), this.#options.crypto).subarray(0, 8));
   }
 
-  #heard({ tag, name: { author } }: Log, scope: string): void {
-    this.#homes.set(tag, scope);
-    if (scope.startsWith('agent/')) this.#meet(wholeOf(scope), hex(author));
+  #indexLog({ tag, name: { author } }: Log, scope: string): void {
+    this.#scopeByTag.set(tag, scope);
+    if (scope.startsWith('agent/')) this.#addAgentKey(baseScopeName(scope), hex(author));
   }
 
   /**
    * Records that an agent writes with this key. That can change the displayed author of universal memories, so those are loaded
    * first.
    */
-  #meet(agent: string, key: string): void {
+  #addAgentKey(agent: string, key: string): void {
     const pair = `${key} ${agent.slice(agent.indexOf('/') + 1)}`;
-    if (this.#met.has(pair)) return;
-    this.#met.add(pair);
-    for (const name of this.withParts(UNIVERSAL)) this.#load(name);
-    this.#voices.met(agent, key);
+    if (this.#knownAgentKeys.has(pair)) return;
+    this.#knownAgentKeys.add(pair);
+    for (const name of this.withPartitions(UNIVERSAL)) this.#load(name);
+    this.#agentKeys.add(agent, key);
   }
 
-  #keep(name: string, settings: ScopeSettings): void {
+  #setSettings(name: string, settings: ScopeSettings): void {
     this.#settings.set(name, settings);
-    for (const { agent, key } of settings.members ?? []) this.#meet(agent, key);
-    const whole = wholeOf(name);
-    if (whole !== name) this.#parts.set(whole, (this.#parts.get(whole) ?? new Set()).add(name));
-    if (settings.members !== null) this.#shared.add(name);
+    for (const { agent, key } of settings.members ?? []) this.#addAgentKey(agent, key);
+    const baseName = baseScopeName(name);
+    if (baseName !== name) this.#partitions.set(baseName, (this.#partitions.get(baseName) ?? new Set()).add(name));
+    if (settings.members !== null) this.#federated.add(name);
   }
 
-  #opened(name: string): EngramScope {
+  #getOrCreate(name: string): EntryScope {
     this.#load(name);
-    const known = this.#open.get(name) ?? this.#make(name, null);
-    this.#open.set(name, known);
+    const known = this.#loadedScopes.get(name) ?? this.#make(name, null);
+    this.#loadedScopes.set(name, known);
     return known;
   }
 
@@ -561,10 +561,10 @@ export class Scopes {
    * Creates an empty replica. A null `generation` means the stored one. For a tail, `tail` is the number of epochs that earlier
    * tails used.
    */
-  #make(name: string, generation: number | null, tail?: number): EngramScope {
+  #make(name: string, generation: number | null, tail?: number): EntryScope {
     const { crypto: primitives, keys, secret, rules, quota, folds, epochSeed } = this.#options;
     const { sealed } = this.settings(name);
-    const terms = termsOf(name, sealed);
+    const terms = memoryScopeTerms(name, sealed);
     const salt = new DataView(
       primitives.hash(concat(utf8('skein memory salt 1'), secret, scopeHash(terms, primitives))).slice().buffer,
     );
@@ -576,46 +576,46 @@ export class Scopes {
       stepwise: true,
       epochSeed: epochSeed === undefined ? undefined : (epochSeed - (tail ?? 0)) >>> 0,
       folds,
-      ...(isLocal(name) || tail !== undefined ? { cells: 1 } : {}),
-      ...(sealed ? { keys: this.keysOf(name) } : {}),
-      limit: ({ author, epoch }) => counted(hex(author), epoch, this.settings(name)),
+      ...(isInstanceScope(name) || tail !== undefined ? { cells: 1 } : {}),
+      ...(sealed ? { keys: this.groupKeysFor(name) } : {}),
+      limit: ({ author, epoch }) => validOperationCount(hex(author), epoch, this.settings(name)),
       admits: ({ author }) => {
         const key = hex(author);
-        return key === this.#own || mayAuthor(key, name, this.settings(name));
+        return key === this.#ownKey || mayAuthor(key, name, this.settings(name));
       },
     });
     assert(opened.ok, `cannot open a memory scope: ${opened.ok ? '' : opened.message}`);
-    const texts = new WeakMap<Uint8Array, string>(); // caches the hex form of a key, which all operations of a log share
+    const hexKeys = new WeakMap<Uint8Array, string>(); // caches the hex form of a key, which all operations of a log share
     const speaker: ScopeRules['speaker'] = (key, named) => {
-      const text = texts.get(key) ?? hex(key);
-      texts.set(key, text);
-      if (text === this.#own || this.settings(name).isRelayed === true) return named;
-      const elsewhere = wholeOf(name) === UNIVERSAL && !this.#voices.maySpeakFor(text, named);
-      return !elsewhere && maySpeakFor(text, named, name, this.settings(name)) ? named : null;
+      const hexKey = hexKeys.get(key) ?? hex(key);
+      hexKeys.set(key, hexKey);
+      if (hexKey === this.#ownKey || this.settings(name).isRelayed === true) return named;
+      const isImpersonation = baseScopeName(name) === UNIVERSAL && !this.#agentKeys.mayWriteAs(hexKey, named);
+      return !isImpersonation && mayWriteAs(hexKey, named, name, this.settings(name)) ? named : null;
     };
     const stored = this.#generations.get(hex(opened.scope.hash.subarray(0, 8))) ?? 0;
-    return new EngramScope(opened.scope, keys, { ...rules, speaker }, generation ?? stored);
+    return new EntryScope(opened.scope, keys, { ...rules, speaker }, generation ?? stored);
   }
 }
 
 /** Returns a predicate that selects the stored records of a scope and its partitions. `names` lists the host's scopes. */
-export function recordsOf(scope: string, names: readonly string[], primitives: Crypto): (record: StoredRecord) => boolean {
-  const parts = new Set(names.filter((each) => wholeOf(each) === scope));
-  const keys = new Set([...parts].map((name) => hex(scopeHash(termsOf(name), primitives).subarray(0, 8))));
+export function scopeRecordFilter(scope: string, names: readonly string[], primitives: Crypto): (record: StoredRecord) => boolean {
+  const parts = new Set(names.filter((each) => baseScopeName(each) === scope));
+  const keys = new Set([...parts].map((name) => hex(scopeHash(memoryScopeTerms(name), primitives).subarray(0, 8))));
   return ({ table, key, value }) => {
     if (table === 'scope') return parts.has(key);
-    if (KEYED.has(table)) return keys.has(key.slice(0, 16));
-    if (PAIRED.has(table)) return parts.has(key.slice(key.indexOf(' ') + 1));
+    if (HASH_KEYED_TABLES.has(table)) return keys.has(key.slice(0, 16));
+    if (PEER_KEYED_TABLES.has(table)) return parts.has(key.slice(key.indexOf(' ') + 1));
     return parts.has((value as { readonly scope?: string } | null)?.scope ?? '');
   };
 }
 
-function termsOf(name: string, sealed = false): ScopeTerms {
+function memoryScopeTerms(name: string, sealed = false): ScopeTerms {
   // Deletes win, because a concurrent edit would otherwise restore part of a memory, without its type or subject.
-  return { name, fields: ENGRAM_FIELDS, deleteWins: true, sealed };
+  return { name, fields: ENTRY_FIELDS, deleteWins: true, sealed };
 }
 
 /** Returns the prefix of the scope's hash by which stored records identify it. */
-function keyOf({ scope }: EngramScope): string {
+function scopeStorageKey({ scope }: EntryScope): string {
   return hex(scope.hash.subarray(0, 8));
 }

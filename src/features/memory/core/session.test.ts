@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { concat, equalBytes, seededRandom } from '../../../core/kernel/index.ts';
 import { cheapCrypto, emptyScope, keysOf, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { stateBytes } from './checkpoint.ts';
-import { dotOf } from './live-record.ts';
+import { makeDot } from './live-record.ts';
 import { type Scope, type SyncResult, SyncSession } from './index.ts';
 
 const NOW = 1_800_000_000_000;
@@ -24,7 +24,7 @@ function line(a: Scope | null, b: Scope | null) {
       stats.bytes += bytes.length;
       stats.messages += 1;
       stats.largest = Math.max(stats.largest, bytes.length);
-      const heard = sides[to]!.hear(bytes, NOW + 100_000);
+      const heard = sides[to]!.receive(bytes, NOW + 100_000);
       expect(heard.broken).toBeNull();
       results[to]!.push(...heard.results);
       for (const each of heard.send) way.push({ to: to === 0 ? 1 : 0, bytes: each });
@@ -71,13 +71,13 @@ describe('two replicas that talk', () => {
     const [a, b] = [filled(1, 5), emptyScope(crypto)];
     const { sides, results, carry, sync } = line(a, b);
     sync();
-    const late = sides[1].hear(sides[0].sync(NAME, NOW)[0]!, NOW).send;
+    const late = sides[1].receive(sides[0].sync(NAME, NOW)[0]!, NOW).send;
     carry([[], sides[1].sync(NAME, NOW)]); // the other one began as well, and that was all
     const writer = writerOf(a, keysOf(crypto, 1), 1);
     writer.create([{ field: 'text', set: 'new' }], NOW);
     writer.sign();
     const begun = sides[0].sync(NAME, NOW);
-    expect(sides[0].hear(late[0]!, NOW).results).toEqual([]);
+    expect(sides[0].receive(late[0]!, NOW).results).toEqual([]);
     carry([begun, []]);
     equal(a, b);
     expect(results[0]!.at(-1)).toMatchObject({ outcome: 'clean', sent: 1 });
@@ -186,13 +186,13 @@ describe('two replicas that talk', () => {
   it('look for the log behind a difference of states a part at a time, and ask for that one alone', () => {
     const [scope, other] = [filled(1, 100, 40, 20), filled(1, 100, 40, 20)];
     const writer = writerOf(other, keysOf(crypto, 2), 0);
-    writer.update(dotOf(13, 50), [{ field: 'text', set: 'folded otherwise' }], NOW + 1000);
+    writer.update(makeDot(13, 50), [{ field: 'text', set: 'folded otherwise' }], NOW + 1000);
     const name = new TextEncoder().encode(NAME);
     const states = concat(Uint8Array.of(10, 1, name.length), name, other.fold.sketch.encode(64));
     const asked = [Infinity, 250].map((looks) => {
       const session = new SyncSession(() => scope, { looks });
-      session.hear(states, NOW);
-      const sent = [...session.hear(states, NOW).send];
+      session.receive(states, NOW);
+      const sent = [...session.receive(states, NOW).send];
       let calls = 0;
       for (; session.searching; calls++) sent.push(...session.search(NOW).send);
       return { calls, sent };
@@ -210,22 +210,22 @@ describe('two replicas that talk', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(20), (bytes, type) => {
         const { sides } = line(scope, scope);
-        sides[0].hear(Uint8Array.of(type, ...bytes), NOW);
-        sides[0].hear(concat(Uint8Array.of(type, 1, NAME.length), new TextEncoder().encode(NAME), bytes), NOW);
+        sides[0].receive(Uint8Array.of(type, ...bytes), NOW);
+        sides[0].receive(concat(Uint8Array.of(type, 1, NAME.length), new TextEncoder().encode(NAME), bytes), NOW);
       }),
       { numRuns: 2000 },
     );
-    expect(line(scope, scope).sides[0].hear(Uint8Array.of(99), NOW).broken).toMatch('unknown message type 99');
+    expect(line(scope, scope).sides[0].receive(Uint8Array.of(99), NOW).broken).toMatch('unknown message type 99');
   });
 
   it('greet each other, and measure the way', () => {
     const { sides } = line(null, null);
-    const hello = sides[1].hear(sides[0].hello('host:a/1'), NOW);
+    const hello = sides[1].receive(sides[0].hello('host:a/1'), NOW);
     expect(new TextDecoder().decode(hello.send[0]!.subarray(1))).toBe('{"accepted":["heads","suffix","states"]}');
-    const pong = sides[1].hear(sides[0].ping(NOW), NOW + 3).send[0]!;
-    expect(sides[0].hear(pong, NOW + 7).roundTrip).toBe(7);
+    const pong = sides[1].receive(sides[0].ping(NOW), NOW + 3).send[0]!;
+    expect(sides[0].receive(pong, NOW + 7).roundTrip).toBe(7);
     const other = (body: object) => concat(Uint8Array.of(0), new TextEncoder().encode(JSON.stringify(body)));
-    expect(sides[1].hear(other({ version: 9 }), NOW).broken).toContain('uses protocol version 9');
-    expect(sides[1].hear(other({ version: 3, capabilities: ['heads'] }), NOW).broken).toContain('cannot');
+    expect(sides[1].receive(other({ version: 9 }), NOW).broken).toContain('uses protocol version 9');
+    expect(sides[1].receive(other({ version: 3, capabilities: ['heads'] }), NOW).broken).toContain('cannot');
   });
 });

@@ -29,27 +29,27 @@ import { canonicalJson, concat, equalBytes, fromUtf8, type Json, type Millis, ut
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { ByteReader, type ByteWriter, withWriter } from './lanes.ts';
 import {
-  answer,
-  askAgain,
-  type Compared,
+  answerRequest,
+  requestWholeLogs,
+  type HeadComparison,
   compareHeads,
   compareStates,
-  cutDelta,
+  splitDelta,
   frontier,
   headCells,
   missingPayloads,
-  takeDelta,
+  applyDelta,
 } from './reconcile.ts';
-import { FRAGMENT_BYTES, fragmentsOf, Reassembly } from './reconcile-fragments.ts';
+import { FRAGMENT_BYTES, splitIntoFragments, Reassembly } from './reconcile-fragments.ts';
 import type { Scope } from './scope.ts';
 
 const VERSION = 3;
 /** Comparing heads, sending log suffixes and auditing states. The first two are required. */
 const CAPABILITIES = ['heads', 'suffix', 'states'];
 /** The message types that refer to a scope. */
-const ABOUT = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused', 'fragment'] as const;
+const SCOPE_MESSAGES = ['heads', 'more', 'request', 'response', 'ack', 'states', 'refused', 'fragment'] as const;
 /** All message types. The index is the number on the wire, so this list is append only. */
-const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...ABOUT] as const;
+const TYPES = ['hello', 'hello-ack', 'ping', 'pong', 'unnamed', ...SCOPE_MESSAGES] as const;
 
 const CREDIT_BYTES = 131_072; // bytes in flight per peer and scope; encoding them takes about a millisecond
 const PIECE_BYTES = 12_288; // verified and applied in about a millisecond
@@ -64,13 +64,13 @@ const CELLS_DOUBLED = 512;
 const FRONTIER_ENTRY_BYTES = 14;
 const STATE_CELLS = 1024; // decodes about 700 differing records; with more, all logs are requested
 const AUDIT_EVERY = 8; // one in this many syncs audits the states
-const LOST: Millis = 10_000; // an exchange that is silent for this long has lost a message, and can be restarted
+const EXCHANGE_TIMEOUT_MS: Millis = 10_000; // an exchange that is silent for this long has lost a message, and can be restarted
 const ECHO_BYTES = 4; // an `ack` echoes this much of the heads, so that a late one cannot confirm newer writes
 /**
  * The flags of a response: it is the last piece, more data remains, the sender's own request follows, and the receiver lacks
  * operations that the sender has compacted.
  */
-const [LAST, MORE, IN_TURN, CUT] = [1, 2, 4, 8];
+const [LAST, MORE, REQUEST_FOLLOWS, COMPACTED] = [1, 2, 4, 8];
 
 export interface SyncResult {
   readonly scope: string;
@@ -92,7 +92,7 @@ export interface SyncResult {
 }
 
 /** The result of handling a message. */
-export interface Heard {
+export interface SessionOutput {
   /** Messages to send, in this order. */
   readonly send: readonly Uint8Array[];
   /** Scopes that received new operations. */
@@ -146,12 +146,12 @@ interface Exchange {
 export class SyncSession {
   readonly #scopes: (name: string) => Scope | null;
   readonly #ordered: boolean;
-  readonly #looks: number;
+  readonly #searchBudget: number;
   readonly #exchanges = new Map<string, Exchange>();
   readonly #numbers = new Map<string, number>();
   readonly #names: string[] = [];
   /** Scopes whose missing payloads this peer could not supply. */
-  readonly #wordless = new Set<string>();
+  readonly #lacksPayloads = new Set<string>();
   /** Whether the peer supports state audits. */
   #audits = true;
   readonly #salt: string | null;
@@ -180,7 +180,7 @@ export class SyncSession {
     this.#salt = salt;
     this.#scopes = scopes;
     this.#ordered = ordered;
-    this.#looks = looks;
+    this.#searchBudget = looks;
   }
 
   /** Whether `search` has work to do. */
@@ -189,22 +189,22 @@ export class SyncSession {
   }
 
   /** Continues the state comparisons that exceeded the budget of one call. */
-  search(now: Millis): Heard {
+  search(now: Millis): SessionOutput {
     this.#now = now;
-    for (const [name, it] of this.#exchanges) if (it.search !== null) this.#look(name, it, it.search);
-    return this.#heard(null, null);
+    for (const [name, exchange] of this.#exchanges) if (exchange.search !== null) this.#continueSearch(name, exchange, exchange.search);
+    return this.#drainOutput(null, null);
   }
 
   /** Returns the first message of the connecting side. */
   hello(host: string): Uint8Array {
-    return text('hello', { version: VERSION, host, capabilities: CAPABILITIES, ...this.#ownSalt() });
+    return encodeJsonMessage('hello', { version: VERSION, host, capabilities: CAPABILITIES, ...this.#ownSalt() });
   }
 
   ping(now: Millis): Uint8Array {
     return withWriter((to) => {
       to.byte(TYPES.indexOf('ping'));
-      to.whole(now);
-      return to.taken();
+      to.varint(now);
+      return to.toBytes();
     });
   }
 
@@ -216,14 +216,14 @@ export class SyncSession {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
     if (scope === null) return [];
-    if (known !== undefined && now - known.heardAt < LOST) {
+    if (known !== undefined && now - known.heardAt < EXCHANGE_TIMEOUT_MS) {
       known.once = true;
       return [];
     }
-    const it = newExchange(now);
-    this.#exchanges.set(name, it);
-    this.#showHeads(name, scope, it);
-    return this.#taken();
+    const exchange = newExchange(now);
+    this.#exchanges.set(name, exchange);
+    this.#sendHeads(name, scope, exchange);
+    return this.#drainMessages();
   }
 
   /** Drops a scope's exchange, because the scope has been replaced. */
@@ -232,62 +232,62 @@ export class SyncSession {
   }
 
   /** Handles a message from the peer. Never throws, whatever the bytes. */
-  hear(bytes: Uint8Array, now: Millis): Heard {
+  receive(bytes: Uint8Array, now: Millis): SessionOutput {
     this.#now = now;
-    const from = new ByteReader(bytes);
-    const type = TYPES[from.byte()];
+    const reader = new ByteReader(bytes);
+    const type = TYPES[reader.byte()];
     let roundTrip: Millis | null = null;
     let broken: string | null = null;
     if (type === undefined) broken = `unknown message type ${bytes[0] ?? '(empty message)'}`;
     else if (type === 'ping') this.#out.push(concat(Uint8Array.of(TYPES.indexOf('pong')), bytes.subarray(1)));
-    else if (type === 'pong') roundTrip = Math.max(0, now - from.whole());
-    else if (type === 'unnamed') this.#nameAgain(now);
-    else if (isOne(type, ABOUT)) {
-      const name = this.#heardName(from);
+    else if (type === 'pong') roundTrip = Math.max(0, now - reader.varint());
+    else if (type === 'unnamed') this.#restartWithNames(now);
+    else if (isOneOf(type, SCOPE_MESSAGES)) {
+      const name = this.#readScopeName(reader);
       if (name === null) this.#out.push(Uint8Array.of(TYPES.indexOf('unnamed')));
-      else broken = this.#about(name, type, from, now);
+      else broken = this.#onScopeMessage(name, type, reader, now);
     } else {
-      const body = parsed(bytes.subarray(1));
+      const body = parseJsonBody(bytes.subarray(1));
       if (body === undefined) broken = `a message of type ${type} has unreadable text`;
-      else if (type === 'hello') broken = this.#welcome(body);
+      else if (type === 'hello') broken = this.#onHello(body);
       else this.#audits = (body as { accepted?: readonly string[] } | null)?.accepted?.includes('states') === true;
       const { salt = this.#salt } = (body ?? {}) as { salt?: Json };
       this.#isSaltShared = this.#salt === null || salt === this.#salt;
     }
-    if (from.bad) broken ??= `a message of type ${type} is truncated`;
-    return this.#heard(roundTrip, broken);
+    if (reader.failed) broken ??= `a message of type ${type} is truncated`;
+    return this.#drainOutput(roundTrip, broken);
   }
 
-  #heard(roundTrip: Millis | null, broken: string | null): Heard {
+  #drainOutput(roundTrip: Millis | null, broken: string | null): SessionOutput {
     const [results, changed] = [this.#results, [...this.#changed]];
     this.#results = [];
     this.#changed.clear();
-    return { send: this.#taken(), changed, results, roundTrip, broken };
+    return { send: this.#drainMessages(), changed, results, roundTrip, broken };
   }
 
   #ownSalt(): { readonly salt?: string } {
     return this.#salt === null ? {} : { salt: this.#salt };
   }
 
-  #welcome(hello: Json): string | null {
+  #onHello(hello: Json): string | null {
     const { version = null, capabilities = null } = (hello ?? {}) as { version?: Json; capabilities?: Json };
     if (version !== VERSION) return `the peer uses protocol version ${JSON.stringify(version)}, but this replica uses ${VERSION}`;
     const accepted = CAPABILITIES.filter((each) => Array.isArray(capabilities) && capabilities.includes(each));
     if (!accepted.includes('heads') || !accepted.includes('suffix')) return 'the peer cannot compare heads or send suffixes';
     this.#audits = accepted.includes('states');
-    this.#out.push(text('hello-ack', { accepted, ...this.#ownSalt() }));
+    this.#out.push(encodeJsonMessage('hello-ack', { accepted, ...this.#ownSalt() }));
     return null;
   }
 
   /** Restarts all exchanges with full scope names, because the peer has restarted and lost the numbers. */
-  #nameAgain(now: Millis): void {
+  #restartWithNames(now: Millis): void {
     const begun = [...this.#exchanges.keys()];
     this.#numbers.clear();
     this.#exchanges.clear();
     this.#out = begun.flatMap((name) => this.sync(name, now));
   }
 
-  #about(name: string, type: (typeof ABOUT)[number], from: ByteReader, now: Millis): string | null {
+  #onScopeMessage(name: string, type: (typeof SCOPE_MESSAGES)[number], reader: ByteReader, now: Millis): string | null {
     const scope = this.#scopes(name);
     const known = this.#exchanges.get(name);
     if (scope === null || type === 'refused') {
@@ -296,206 +296,206 @@ export class SyncSession {
       if (type !== 'refused') this.#send('refused', name);
       return null;
     }
-    const it = known ?? newExchange(now);
-    this.#exchanges.set(name, it);
+    const exchange = known ?? newExchange(now);
+    this.#exchanges.set(name, exchange);
     // Only a transfer counts as progress, so that a peer that keeps restarting cannot keep a broken exchange alive.
-    if (type === 'request' || type === 'response' || type === 'fragment') it.heardAt = now;
+    if (type === 'request' || type === 'response' || type === 'fragment') exchange.heardAt = now;
     switch (type) {
       case 'heads': {
-        const before = from.whole() * RIBLT_CELL_BYTES;
-        it.cells = concat(it.cells.subarray(0, before), from.rest());
+        const before = reader.varint() * RIBLT_CELL_BYTES;
+        exchange.cells = concat(exchange.cells.subarray(0, before), reader.rest());
         if (before === 0) {
-          const cell = it.cells.slice(0, RIBLT_CELL_BYTES);
-          it.still = it.theirs !== null && equalBytes(cell, it.theirs);
-          it.theirs = cell;
+          const cell = exchange.cells.slice(0, RIBLT_CELL_BYTES);
+          exchange.still = exchange.theirs !== null && equalBytes(cell, exchange.theirs);
+          exchange.theirs = cell;
         }
-        if (it.cells.length > scope.heads.cells * RIBLT_CELL_BYTES) return 'the peer sent more log heads than a sketch can hold';
-        this.#compare(name, scope, it);
+        if (exchange.cells.length > scope.heads.cells * RIBLT_CELL_BYTES) return 'the peer sent more log heads than a sketch can hold';
+        this.#compare(name, scope, exchange);
         return null;
       }
       case 'more': {
-        it.shown ??= scope.heads.encode(scope.heads.cells);
-        const [start, to] = [from.whole(), from.whole()];
-        this.#showCells(name, start, it.shown.subarray(start * RIBLT_CELL_BYTES, to * RIBLT_CELL_BYTES));
+        exchange.shown ??= scope.heads.encode(scope.heads.cells);
+        const [start, to] = [reader.varint(), reader.varint()];
+        this.#sendCells(name, start, exchange.shown.subarray(start * RIBLT_CELL_BYTES, to * RIBLT_CELL_BYTES));
         return null;
       }
       case 'request':
-        return this.#respond(name, scope, it, Math.min(CREDIT_BYTES, from.whole()), from.rest());
+        return this.#respond(name, scope, exchange, Math.min(CREDIT_BYTES, reader.varint()), reader.rest());
       case 'fragment': {
-        const wants = (it.fragments ??= new Reassembly()).take(from);
-        return wants === null ? null : this.#respond(name, scope, it, CREDIT_BYTES, wants);
+        const wants = (exchange.fragments ??= new Reassembly()).add(reader);
+        return wants === null ? null : this.#respond(name, scope, exchange, CREDIT_BYTES, wants);
       }
       case 'response':
-        return this.#take(name, scope, it, from, now);
+        return this.#onResponse(name, scope, exchange, reader, now);
       case 'ack':
-        if (it.head === null || !equalBytes(from.raw(ECHO_BYTES), it.head)) {
+        if (exchange.head === null || !equalBytes(reader.raw(ECHO_BYTES), exchange.head)) {
           if (known === undefined) this.#exchanges.delete(name);
           return null;
         }
-        this.#acknowledged(name, scope, it, from);
+        this.#onAck(name, scope, exchange, reader);
         return null;
       case 'states': {
-        const cells = from.rest();
+        const cells = reader.rest();
         if (scope.refolding || equalBytes(cells.subarray(0, RIBLT_CELL_BYTES), scope.fold.sketch.encode(1))) {
-          this.#showHeads(name, scope, it);
+          this.#sendHeads(name, scope, exchange);
           return null;
         }
-        const lost = this.#lost(name, scope);
+        const payloadRequest = this.#missingPayloadRequest(name, scope);
         const missing = scope.held().length > 0;
-        it.turns = !it.audited && missing;
-        if (lost !== null) this.#request(name, it, lost);
-        else if (it.audited || missing) this.#look(name, it, compareStates(scope, cells));
-        else this.#showStates(name, scope); // nothing is missing here, so let the peer make the request
-        it.audited = true;
+        exchange.turns = !exchange.audited && missing;
+        if (payloadRequest !== null) this.#request(name, exchange, payloadRequest);
+        else if (exchange.audited || missing) this.#continueSearch(name, exchange, compareStates(scope, cells));
+        else this.#sendStates(name, scope); // nothing is missing here, so let the peer make the request
+        exchange.audited = true;
         return null;
       }
     }
   }
 
-  #look(name: string, it: Exchange, search: Generator<number, Uint8Array>): void {
-    it.search = search;
-    for (let left = this.#looks; left > 0;) {
+  #continueSearch(name: string, exchange: Exchange, search: Generator<number, Uint8Array>): void {
+    exchange.search = search;
+    for (let left = this.#searchBudget; left > 0;) {
       const { done, value } = search.next();
       if (done !== true) left -= value;
       else {
-        it.search = null;
-        return this.#request(name, it, value);
+        exchange.search = null;
+        return this.#request(name, exchange, value);
       }
     }
   }
 
   /** Compares the peer's heads with the local ones, and then acknowledges, requests operations or asks for more cells. */
-  #compare(name: string, scope: Scope, it: Exchange): void {
-    const compared = this.#isSaltShared ? compareHeads(scope, it.cells) : compareUnsalted(scope, it.cells);
-    if ((compared.ok && compared.equal) || (it.barren && it.still))
-      return this.#acknowledge(name, scope, it, compared.ok && compared.equal);
-    if (compared.ok) return this.#request(name, it, compared.wants);
-    const has = it.cells.length / RIBLT_CELL_BYTES;
-    const next = has < CELLS_FIRST ? CELLS_FIRST : has < CELLS_DOUBLED ? has * 2 : Math.ceil(has * 1.2);
-    if (compared.reason === 'frontier' || scope.logs.length * FRONTIER_ENTRY_BYTES <= (next - has) * RIBLT_CELL_BYTES) {
-      return this.#request(name, it, frontier(scope));
+  #compare(name: string, scope: Scope, exchange: Exchange): void {
+    const compared = this.#isSaltShared ? compareHeads(scope, exchange.cells) : compareUnsalted(scope, exchange.cells);
+    if ((compared.ok && compared.equal) || (exchange.barren && exchange.still))
+      return this.#acknowledge(name, scope, exchange, compared.ok && compared.equal);
+    if (compared.ok) return this.#request(name, exchange, compared.wants);
+    const cellCount = exchange.cells.length / RIBLT_CELL_BYTES;
+    const next = cellCount < CELLS_FIRST ? CELLS_FIRST : cellCount < CELLS_DOUBLED ? cellCount * 2 : Math.ceil(cellCount * 1.2);
+    if (compared.reason === 'frontier' || scope.logs.length * FRONTIER_ENTRY_BYTES <= (next - cellCount) * RIBLT_CELL_BYTES) {
+      return this.#request(name, exchange, frontier(scope));
     }
     this.#send('more', name, (to) => {
-      to.whole(has);
-      to.whole(Math.min(next, scope.heads.cells));
+      to.varint(cellCount);
+      to.varint(Math.min(next, scope.heads.cells));
     });
   }
 
-  #request(name: string, it: Exchange, wants: Uint8Array): void {
-    it.requests += 1;
-    if (it.requests > REQUESTS_MAX) return this.#end(name, it, 'unequal', 'both replicas requested operations that neither has');
-    it.before = it.received;
-    it.unanswered += 1;
+  #request(name: string, exchange: Exchange, wants: Uint8Array): void {
+    exchange.requests += 1;
+    if (exchange.requests > REQUESTS_MAX) return this.#end(name, exchange, 'unequal', 'both replicas requested operations that neither has');
+    exchange.before = exchange.received;
+    exchange.unanswered += 1;
     if (wants.length > FRAGMENT_BYTES) {
-      for (const each of fragmentsOf(wants, it.requests)) this.#send('fragment', name, (to) => to.raw(each));
+      for (const each of splitIntoFragments(wants, exchange.requests)) this.#send('fragment', name, (to) => to.raw(each));
       return;
     }
     this.#send('request', name, (to) => {
-      to.whole(CREDIT_BYTES);
+      to.varint(CREDIT_BYTES);
       to.raw(wants);
     });
   }
 
-  #respond(name: string, scope: Scope, it: Exchange, credit: number, wants: Uint8Array): string | null {
-    const answered = answer(scope, wants, credit);
+  #respond(name: string, scope: Scope, exchange: Exchange, credit: number, wants: Uint8Array): string | null {
+    const answered = answerRequest(scope, wants, credit);
     if (!answered.ok) return 'the request from the peer is malformed';
-    const { pieces, operations } = cutDelta(answered.delta, PIECE_BYTES);
-    it.sent += operations;
-    const inTurn = answered.wants !== null && !answered.more;
+    const { pieces, operations } = splitDelta(answered.delta, PIECE_BYTES);
+    exchange.sent += operations;
+    const requestFollows = answered.wants !== null && !answered.more;
     for (const [i, piece] of pieces.entries()) {
-      const flags = LAST | (answered.more ? MORE : 0) | (inTurn ? IN_TURN : 0) | (answered.cut ? CUT : 0);
+      const flags = LAST | (answered.more ? MORE : 0) | (requestFollows ? REQUEST_FOLLOWS : 0) | (answered.cut ? COMPACTED : 0);
       const last = i === pieces.length - 1 ? flags : 0;
       this.#send('response', name, (to) => {
         to.byte(last);
         to.raw(piece);
       });
     }
-    if (inTurn) this.#request(name, it, answered.wants);
+    if (requestFollows) this.#request(name, exchange, answered.wants);
     return null;
   }
 
-  #take(name: string, scope: Scope, it: Exchange, from: ByteReader, now: Millis): string | null {
-    const flags = from.byte();
-    const taken = takeDelta(scope, from.rest(), now, PIECE);
-    it.received += taken.added;
+  #onResponse(name: string, scope: Scope, exchange: Exchange, reader: ByteReader, now: Millis): string | null {
+    const flags = reader.byte();
+    const taken = applyDelta(scope, reader.rest(), now, PIECE);
+    exchange.received += taken.added;
     if (taken.added > 0 || taken.forked) this.#changed.add(name);
-    it.whole = askAgain(scope, taken) ?? it.whole;
+    exchange.whole = requestWholeLogs(scope, taken) ?? exchange.whole;
     if (taken.bytes) return 'the operations from the peer are malformed';
     if ((flags & LAST) === 0) return null;
-    const isDuplicated = it.unanswered > 1;
-    it.unanswered = 0; // reset instead of decremented, because a response may have been lost
+    const isDuplicated = exchange.unanswered > 1;
+    exchange.unanswered = 0; // reset instead of decremented, because a response may have been lost
     // Ignore the flag for whole-log and audit requests, which ask for operations that this side already has, and for a late
     // response from an earlier exchange.
-    it.behind ||= (flags & CUT) !== 0 && !it.askedWhole && !it.audited && it.requests > 0;
-    if (it.whole !== null && !it.askedWhole) {
-      it.askedWhole = true;
-      this.#request(name, it, it.whole);
+    exchange.behind ||= (flags & COMPACTED) !== 0 && !exchange.askedWhole && !exchange.audited && exchange.requests > 0;
+    if (exchange.whole !== null && !exchange.askedWhole) {
+      exchange.askedWhole = true;
+      this.#request(name, exchange, exchange.whole);
       return null;
     }
-    it.barren = it.received === it.before && !taken.forked;
-    if (it.audited && it.barren) this.#wordless.add(name);
-    const lost = it.audited ? this.#lost(name, scope) : null;
-    if (lost !== null) {
-      this.#request(name, it, lost);
+    exchange.barren = exchange.received === exchange.before && !taken.forked;
+    if (exchange.audited && exchange.barren) this.#lacksPayloads.add(name);
+    const payloadRequest = exchange.audited ? this.#missingPayloadRequest(name, scope) : null;
+    if (payloadRequest !== null) {
+      this.#request(name, exchange, payloadRequest);
       return null;
     }
-    if (it.turns) {
-      it.turns = false;
-      this.#showStates(name, scope);
+    if (exchange.turns) {
+      exchange.turns = false;
+      this.#sendStates(name, scope);
       return null;
     }
     // When both sides start at once, two requests ask for the same operations. Only the later one continues.
     if ((flags & MORE) !== 0 && isDuplicated) return null;
-    if ((flags & MORE) !== 0 && !it.barren && it.cells.length > 0) this.#compare(name, scope, it);
+    if ((flags & MORE) !== 0 && !exchange.barren && exchange.cells.length > 0) this.#compare(name, scope, exchange);
     // Otherwise the peer sends its heads once its own request is answered.
-    else if ((flags & IN_TURN) === 0) this.#showHeads(name, scope, it);
+    else if ((flags & REQUEST_FOLLOWS) === 0) this.#sendHeads(name, scope, exchange);
     return null;
   }
 
-  #acknowledge(name: string, scope: Scope, it: Exchange, equal: boolean): void {
+  #acknowledge(name: string, scope: Scope, exchange: Exchange, equal: boolean): void {
     this.#acks += 1;
-    it.lengths = lengthsOf(scope);
+    exchange.lengths = signedLengths(scope);
     const withState =
-      equal && this.#audits && this.#isSaltShared && !scope.refolding && (it.audited || this.#acks % AUDIT_EVERY === 0);
+      equal && this.#audits && this.#isSaltShared && !scope.refolding && (exchange.audited || this.#acks % AUDIT_EVERY === 0);
     this.#send('ack', name, (to) => {
-      to.raw(it.cells.subarray(0, ECHO_BYTES));
+      to.raw(exchange.cells.subarray(0, ECHO_BYTES));
       to.byte(equal ? 1 : 0);
       if (withState) to.raw(scope.fold.sketch.encode(1));
     });
-    this.#conclude(name, it, equal);
+    this.#conclude(name, exchange, equal);
   }
 
-  #acknowledged(name: string, scope: Scope, it: Exchange, from: ByteReader): void {
-    const equal = from.byte() === 1;
-    const state = from.rest();
-    const alike = state.length === 0 || scope.refolding || equalBytes(state, scope.fold.sketch.encode(1));
-    if (!equal || alike) return this.#conclude(name, it, equal);
-    if (it.audited)
+  #onAck(name: string, scope: Scope, exchange: Exchange, reader: ByteReader): void {
+    const equal = reader.byte() === 1;
+    const state = reader.rest();
+    const statesMatch = state.length === 0 || scope.refolding || equalBytes(state, scope.fold.sketch.encode(1));
+    if (!equal || statesMatch) return this.#conclude(name, exchange, equal);
+    if (exchange.audited)
       return this.#end(
         name,
-        it,
+        exchange,
         'unequal',
         'the same operations produced different states: compare the replicas with skein memory checkpoint',
       );
-    it.audited = true;
-    const lost = this.#lost(name, scope);
-    if (lost !== null) this.#request(name, it, lost);
-    else this.#showStates(name, scope);
+    exchange.audited = true;
+    const payloadRequest = this.#missingPayloadRequest(name, scope);
+    if (payloadRequest !== null) this.#request(name, exchange, payloadRequest);
+    else this.#sendStates(name, scope);
   }
 
   /** Returns a request for missing payloads that this peer may have, or null. */
-  #lost(name: string, scope: Scope): Uint8Array | null {
-    return this.#wordless.has(name) ? null : missingPayloads(scope);
+  #missingPayloadRequest(name: string, scope: Scope): Uint8Array | null {
+    return this.#lacksPayloads.has(name) ? null : missingPayloads(scope);
   }
 
-  #showStates(name: string, { fold: { sketch } }: Scope): void {
+  #sendStates(name: string, { fold: { sketch } }: Scope): void {
     this.#send('states', name, (to) => to.raw(sketch.encode(Math.min(STATE_CELLS, sketch.cells))));
   }
 
-  #conclude(name: string, it: Exchange, equal: boolean): void {
+  #conclude(name: string, exchange: Exchange, equal: boolean): void {
     if (!equal)
-      this.#end(name, it, 'unequal', 'the replicas still differ: one changed during the sync, or rejects data from the other');
-    else this.#end(name, it, it.received > 0 && it.sent > 0 ? 'merged' : 'clean', '');
+      this.#end(name, exchange, 'unequal', 'the replicas still differ: one changed during the sync, or rejects data from the other');
+    else this.#end(name, exchange, exchange.received > 0 && exchange.sent > 0 ? 'merged' : 'clean', '');
   }
 
   #end(
@@ -510,25 +510,25 @@ export class SyncSession {
     if (scope === null) return;
     const next = newExchange(this.#now);
     this.#exchanges.set(name, next);
-    this.#showHeads(name, scope, next);
+    this.#sendHeads(name, scope, next);
   }
 
-  #showHeads(name: string, scope: Scope, it: Exchange): void {
-    it.shown = null;
-    it.lengths = lengthsOf(scope);
+  #sendHeads(name: string, scope: Scope, exchange: Exchange): void {
+    exchange.shown = null;
+    exchange.lengths = signedLengths(scope);
     const cells = this.#isSaltShared ? headCells(scope, 1) : frontierHash(scope);
-    it.head = cells.subarray(0, ECHO_BYTES);
-    this.#showCells(name, 0, cells);
+    exchange.head = cells.subarray(0, ECHO_BYTES);
+    this.#sendCells(name, 0, cells);
   }
 
-  #showCells(name: string, start: number, cells: Uint8Array): void {
+  #sendCells(name: string, start: number, cells: Uint8Array): void {
     this.#send('heads', name, (to) => {
-      to.whole(start);
+      to.varint(start);
       to.raw(cells);
     });
   }
 
-  #send(type: (typeof ABOUT)[number], name: string, rest?: (to: ByteWriter) => void): void {
+  #send(type: (typeof SCOPE_MESSAGES)[number], name: string, rest?: (to: ByteWriter) => void): void {
     // On an unordered transport, always send the name. A late message could otherwise use a number from before the peer's
     // restart.
     const known = this.#ordered ? this.#numbers.get(name) : undefined;
@@ -537,24 +537,24 @@ export class SyncSession {
     if (known === undefined) this.#numbers.set(name, number);
     const write = (to: ByteWriter): Uint8Array => {
       to.byte(TYPES.indexOf(type));
-      to.whole(number * 2 + (known === undefined ? 1 : 0));
+      to.varint(number * 2 + (known === undefined ? 1 : 0));
       if (known === undefined) {
         const bytes = utf8(name);
-        to.whole(bytes.length);
+        to.varint(bytes.length);
         to.raw(bytes);
       }
       rest?.(to);
-      return to.taken();
+      return to.toBytes();
     };
     this.#out.push(withWriter(write));
   }
 
-  #heardName(from: ByteReader): string | null {
-    const number = from.whole();
+  #readScopeName(reader: ByteReader): string | null {
+    const number = reader.varint();
     if (number % 2 === 0) return this.#names[number / 2] ?? null;
-    const bytes = from.raw(from.whole());
+    const bytes = reader.raw(reader.varint());
     const at = (number - 1) / 2;
-    if (from.bad || at > this.#names.length || at >= NAMES_MAX || bytes.length > NAME_BYTES_MAX) return null;
+    if (reader.failed || at > this.#names.length || at >= NAMES_MAX || bytes.length > NAME_BYTES_MAX) return null;
     try {
       return (this.#names[at] = fromUtf8(bytes));
     } catch {
@@ -562,7 +562,7 @@ export class SyncSession {
     }
   }
 
-  #taken(): readonly Uint8Array[] {
+  #drainMessages(): readonly Uint8Array[] {
     const out = this.#out;
     this.#out = [];
     return out;
@@ -574,11 +574,11 @@ function frontierHash(scope: Scope): Uint8Array {
   return scope.options.crypto.hash(frontier(scope)).slice(0, RIBLT_CELL_BYTES);
 }
 
-function compareUnsalted(scope: Scope, theirs: Uint8Array): Compared {
+function compareUnsalted(scope: Scope, theirs: Uint8Array): HeadComparison {
   return { ok: true, equal: equalBytes(theirs, frontierHash(scope)), wants: frontier(scope) };
 }
 
-function lengthsOf({ logs }: Scope): Uint32Array {
+function signedLengths({ logs }: Scope): Uint32Array {
   const lengths = new Uint32Array(logs.length);
   for (let i = 0; i < logs.length; i++) lengths[i] = logs[i]!.signed;
   return lengths;
@@ -586,7 +586,7 @@ function lengthsOf({ logs }: Scope): Uint32Array {
 
 function newExchange(began: Millis): Exchange {
   const cells = new Uint8Array(0);
-  const not = { still: false, behind: false, barren: false, askedWhole: false, audited: false, turns: false, once: false };
+  const flags = { still: false, behind: false, barren: false, askedWhole: false, audited: false, turns: false, once: false };
   return {
     began,
     heardAt: began,
@@ -603,19 +603,19 @@ function newExchange(began: Millis): Exchange {
     search: null,
     fragments: null,
     lengths: new Uint32Array(0),
-    ...not,
+    ...flags,
   };
 }
 
-function isOne<T extends string>(type: string, of: readonly T[]): type is T {
+function isOneOf<T extends string>(type: string, of: readonly T[]): type is T {
   return (of as readonly string[]).includes(type);
 }
 
-function text(type: (typeof TYPES)[number], body: Json): Uint8Array {
+function encodeJsonMessage(type: (typeof TYPES)[number], body: Json): Uint8Array {
   return concat(Uint8Array.of(TYPES.indexOf(type)), utf8(canonicalJson(body)));
 }
 
-function parsed(bytes: Uint8Array): Json | undefined {
+function parseJsonBody(bytes: Uint8Array): Json | undefined {
   try {
     return JSON.parse(fromUtf8(bytes)) as Json;
   } catch {

@@ -6,15 +6,15 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
 import { mayHold } from './access.ts';
-import type { Data, Heard, Turn } from './part.ts';
+import type { Data, MessageTurn, Turn } from './part.ts';
 import type { Quota, Scope } from './scope.ts';
-import type { Scopes } from './scopes.ts';
+import type { ScopeRegistry } from './scopes.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 
 export const SNAPSHOT_TABLE = 'snapshot';
 const TICK: Millis = 2000; // the timer interval, and the shortest timeout for a part
 const WAIT_MAX: Millis = 16_000;
-const PATIENCE: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
+const PEER_TIMEOUT_MS: Millis = 30_000; // the timeout for a silent peer, and the delay before a rejected snapshot is fetched again
 const ATTEMPTS_MAX = 3; // the parts do not fit together if the peer compacted or erased between two of them
 const MERGE_STEP = 400; // the work per turn, in units of one applied operation
 
@@ -39,7 +39,7 @@ export interface Refusal {
 
 export interface TransferListener {
   /** The merge of a scope and this peer's snapshot has replaced the scope. */
-  replaced(peer: string, scope: string, turn: Turn): void;
+  onScopeReplaced(peer: string, scope: string, turn: Turn): void;
   /** A transfer no longer keeps the scope from being compacted. */
   released(scope: string, turn: Turn): void;
   /** Reports bytes transferred. */
@@ -85,7 +85,7 @@ interface StoredPart {
 
 export class SnapshotTransfers {
   readonly #timer: string;
-  readonly #scopes: Scopes;
+  readonly #scopes: ScopeRegistry;
   readonly #quota: Quota;
   readonly #listener: TransferListener;
   /** By peer and scope. */
@@ -93,11 +93,11 @@ export class SnapshotTransfers {
   /** By scope. A scope has only one download at a time. */
   readonly #downloads: Map<string, Download> = new Map();
   /** By peer and scope, the last snapshot that was rejected or added nothing. */
-  readonly #fruitless: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
+  readonly #unhelpful: Map<string, { at: Millis; readonly refusal: Refusal | null }> = new Map();
   #ticking = false;
 
   /** `timer` is the prefix of this object's timer keys. */
-  constructor(timer: string, scopes: Scopes, quota: Quota, listener: TransferListener) {
+  constructor(timer: string, scopes: ScopeRegistry, quota: Quota, listener: TransferListener) {
     this.#timer = timer;
     this.#scopes = scopes;
     this.#quota = quota;
@@ -130,16 +130,16 @@ export class SnapshotTransfers {
   }
 
   refusals(): readonly Refusal[] {
-    return [...this.#fruitless.values()].flatMap(({ refusal }) => refusal ?? []);
+    return [...this.#unhelpful.values()].flatMap(({ refusal }) => refusal ?? []);
   }
 
   /** Whether a snapshot of the scope is being fetched or merged. */
-  awaits(name: string): boolean {
+  isDownloading(name: string): boolean {
     return (this.#downloads.get(name)?.request ?? null) !== null;
   }
 
   /** Whether the scope must not be compacted now, because its compacted logs are being read. */
-  pins(name: string): boolean {
+  blocksCompaction(name: string): boolean {
     if ((this.#downloads.get(name)?.merge ?? null) !== null) return true;
     return [...this.#uploads.values()].some(({ scope, complete }) => scope === name && !complete);
   }
@@ -147,14 +147,14 @@ export class SnapshotTransfers {
   /** Starts or resumes a download, because the peer has compacted operations that this replica lacks. */
   request(peer: string, name: string, turn: Turn): void {
     const { now } = turn;
-    if (this.awaits(name) || now - (this.#fruitless.get(`${peer} ${name}`)?.at ?? -Infinity) < PATIENCE) return;
+    if (this.isDownloading(name) || now - (this.#unhelpful.get(`${peer} ${name}`)?.at ?? -Infinity) < PEER_TIMEOUT_MS) return;
     if (this.#downloads.get(name)?.peer !== peer) this.#discard(name, turn);
     this.#resume(name, this.#downloads.get(name) ?? this.#begin(peer, name, 1), turn);
   }
 
   /** Called when this host and the peer have the same operations, so that neither needs a snapshot. */
-  equal(peer: string, name: string, turn: Turn): void {
-    this.#fruitless.delete(`${peer} ${name}`);
+  onInSync(peer: string, name: string, turn: Turn): void {
+    this.#unhelpful.delete(`${peer} ${name}`);
     if (this.#uploads.delete(`${peer} ${name}`)) this.#listener.released(name, turn);
     const download = this.#downloads.get(name);
     if (download?.peer === peer && download.merge === null) this.#discard(name, turn);
@@ -163,26 +163,26 @@ export class SnapshotTransfers {
   /** Called when the connection to the peer opens or closes. The next sync can then request a snapshot without delay. */
   reconnected(peer: string): void {
     for (const download of this.#downloads.values()) if (download.peer === peer && download.merge === null) pause(download);
-    for (const [key, each] of this.#fruitless) if (key.startsWith(`${peer} `)) each.at = -Infinity;
+    for (const [key, each] of this.#unhelpful) if (key.startsWith(`${peer} `)) each.at = -Infinity;
   }
 
   /**
    * Called when the scope changes. After an erasure, it deletes the stored parts. A running download continues without storing
    * any more.
    */
-  moved(name: string, turn: Turn): void {
+  onScopeChanged(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
-    if (download === undefined || download.erasures === this.#erasuresOf(name)) return;
+    if (download === undefined || download.erasures === this.#erasureCount(name)) return;
     if (download.request === null) this.#discard(name, turn);
     else if (download.stored > 0) {
-      this.#unstore(name, download, turn);
+      this.#deleteStoredParts(name, download, turn);
       this.#scrub(name, turn);
     }
   }
 
   /** Answers a peer's request for one part. */
-  give({ scope: name, part }: Data<typeof memory.SnapshotIntent>, heard: Heard): null {
-    const peer = heard.envelope.source;
+  onPartRequest({ scope: name, part }: Data<typeof memory.SnapshotIntent>, incoming: MessageTurn): null {
+    const peer = incoming.envelope.source;
     const scope = this.#mayHold(peer, name) ? this.#scopes.get(name)?.scope : undefined;
     if (scope === undefined) return null;
     const key = `${peer} ${name}`;
@@ -193,62 +193,62 @@ export class SnapshotTransfers {
       this.#uploads.set(key, upload);
     }
     const { bytes, last } = upload.snapshot.part(part);
-    upload.askedAt = heard.now;
+    upload.askedAt = incoming.now;
     upload.steps += 1;
     if (bytes.length > 0) upload.bytes = part * PART_BYTES + bytes.length;
     const of = part + (last ? 1 : 2); // the total is known only at the last part, so claim one more until then
     const data = { scope: name, part, of, bytes: base64(bytes) };
-    heard.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
-    this.#listener.carried(peer, 'sent', bytes.length, heard);
+    incoming.out.send({ contract: memory.SnapshotEvent, data, audience: peer, subject: name });
+    this.#listener.carried(peer, 'sent', bytes.length, incoming);
     const completes = last && !upload.complete;
     upload.complete = last;
     if (completes) {
       const operations = scope.logs.reduce((sum, { base }) => sum + base, 0);
       this.#listener.counted(peer, name, 'sent', operations);
-      this.#listener.released(name, heard);
+      this.#listener.released(name, incoming);
     }
-    this.#tick(heard);
+    this.#tick(incoming);
     return null;
   }
 
   /** Handles a received part, and then requests the next one or starts the merge. */
-  take({ scope: name, part, of, bytes }: Data<typeof memory.SnapshotEvent>, heard: Heard): null {
-    const { envelope, now, out } = heard;
+  onPart({ scope: name, part, of, bytes }: Data<typeof memory.SnapshotEvent>, incoming: MessageTurn): null {
+    const { envelope, now, out } = incoming;
     const peer = envelope.source;
     const download = this.#downloads.get(name);
     const piece = fromBase64(bytes);
     if (download?.peer !== peer || download.request === null || download.merge !== null) return null;
     if (part !== download.parts.length || piece === null || !this.#mayHold(peer, name)) return null;
     if (part * PART_BYTES > this.#bytesMax(name)) {
-      this.#discard(name, heard);
+      this.#discard(name, incoming);
       const what = `holds more than the ${this.#bytesMax(name)} bytes that the quota allows for this scope: raise config.quota`;
       this.#refuse(peer, name, now, { kind: 'over-quota', what });
       return null;
     }
-    this.#listener.carried(peer, 'received', piece.length, heard);
+    this.#listener.carried(peer, 'received', piece.length, incoming);
     download.parts.push(piece);
     download.request.heardAt = now;
     download.request.wait = Math.max(TICK, download.request.wait / 2);
     if (download.parts.length >= of) {
-      const turn = { at: heard };
+      const turn = { at: incoming };
       download.merge = { steps: this.#merge(name, download, turn), turn, done: 0 };
       out.timer(`${this.#timer}/merge/${name}`, now);
       return null;
     }
-    if (download.stored === part && download.erasures === this.#erasuresOf(name)) {
+    if (download.stored === part && download.erasures === this.#erasureCount(name)) {
       out.put(SNAPSHOT_TABLE, partKey(name, part), { scope: name, peer, part, bytes } satisfies StoredPart);
       download.stored += 1;
     }
-    this.#ask(name, download, heard);
+    this.#requestPart(name, download, incoming);
     return null;
   }
 
   timer(key: string, turn: Turn): void {
-    if (key !== this.#timer) return this.#mergeOn(key.slice(`${this.#timer}/merge/`.length), key, turn);
+    if (key !== this.#timer) return this.#continueMerge(key.slice(`${this.#timer}/merge/`.length), key, turn);
     this.#ticking = false;
     const { now } = turn;
     for (const [each, { scope, askedAt }] of this.#uploads) {
-      if (now - askedAt < PATIENCE) continue;
+      if (now - askedAt < PEER_TIMEOUT_MS) continue;
       this.#uploads.delete(each);
       this.#listener.released(scope, turn);
     }
@@ -256,11 +256,11 @@ export class SnapshotTransfers {
       const { request, merge } = download;
       if (request === null) continue;
       // During the merge, requesting a part beyond the end tells the peer that this host is still working.
-      if (merge !== null) this.#ask(name, download, turn);
-      else if (now - request.heardAt >= 2 * PATIENCE) pause(download);
+      if (merge !== null) this.#requestPart(name, download, turn);
+      else if (now - request.heardAt >= 2 * PEER_TIMEOUT_MS) pause(download);
       else if (now - request.askedAt >= request.wait) {
         request.wait = Math.min(WAIT_MAX, request.wait * 2);
-        this.#ask(name, download, turn);
+        this.#requestPart(name, download, turn);
       }
     }
     if (this.list().length > 0) this.#tick(turn);
@@ -272,7 +272,7 @@ export class SnapshotTransfers {
   }
 
   #begin(peer: string, name: string, attempt: number): Download {
-    const erasures = this.#erasuresOf(name);
+    const erasures = this.#erasureCount(name);
     const download = { peer, parts: [], attempt, erasures, stored: 0, resumed: false, request: null, merge: null };
     this.#downloads.set(name, download);
     return download;
@@ -280,16 +280,16 @@ export class SnapshotTransfers {
 
   #resume(name: string, download: Download, turn: Turn): void {
     download.request = { askedAt: turn.now, heardAt: turn.now, wait: TICK };
-    this.#ask(name, download, turn);
+    this.#requestPart(name, download, turn);
     this.#tick(turn);
   }
 
-  #ask(name: string, { peer, parts, request }: Download, { now, out }: Turn): void {
+  #requestPart(name: string, { peer, parts, request }: Download, { now, out }: Turn): void {
     request!.askedAt = now;
     out.send({ contract: memory.SnapshotIntent, data: { scope: name, part: parts.length }, audience: peer, subject: name });
   }
 
-  #mergeOn(name: string, key: string, turn: Turn): void {
+  #continueMerge(name: string, key: string, turn: Turn): void {
     const merge = this.#downloads.get(name)?.merge ?? null;
     if (merge === null) return;
     merge.turn.at = turn;
@@ -306,16 +306,16 @@ export class SnapshotTransfers {
   *#merge(name: string, download: Download, turn: { readonly at: Turn }): Generator<number, void> {
     const { peer, parts, resumed, attempt } = download;
     const older = this.#scopes.get(name)!.scope;
-    const cuts = yield* readSnapshot(parts, older, resumed);
-    if (cuts === null) {
+    const compactedLogs = yield* readSnapshot(parts, older, resumed);
+    if (compactedLogs === null) {
       this.#discard(name, turn.at);
       if (attempt < ATTEMPTS_MAX) this.#resume(name, this.#begin(peer, name, attempt + 1), turn.at);
       else this.#refuse(peer, name, turn.at.now, { kind: 'withheld', what: 'sent a damaged snapshot' });
       return;
     }
-    const next = this.#scopes.arriving(name);
+    const next = this.#scopes.createNextGeneration(name);
     const put = (key: string, value: string | null): void => turn.at.out.put('log', key, value);
-    const { outcome, forked, erased } = yield* mergeSnapshot(cuts, older, next.scope, turn.at.now, () => next.logs.save(put, 1));
+    const { outcome, forked, erased } = yield* mergeSnapshot(compactedLogs, older, next.scope, turn.at.now, () => next.logs.save(put, 1));
     if (outcome === 'forged') {
       this.#refuse(peer, name, turn.at.now, {
         kind: 'withheld',
@@ -325,39 +325,39 @@ export class SnapshotTransfers {
       const what = `compacted another history of ${forked.length} of the logs than this replica holds: they cannot be merged`;
       this.#refuse(peer, name, turn.at.now, { kind: 'forked', what });
     } else if (outcome === 'unchanged') this.#refuse(peer, name, turn.at.now, null);
-    else this.#fruitless.delete(`${peer} ${name}`);
+    else this.#unhelpful.delete(`${peer} ${name}`);
     if (outcome !== 'merged') {
-      for (const _ of next.logs.forget((key) => put(key, null))) yield 2;
+      for (const _ of next.logs.dropAll((key) => put(key, null))) yield 2;
       return this.#discard(name, turn.at);
     }
     const before = this.#scopes.replace(name, next, turn.at);
     this.#listener.counted(peer, name, 'received', operationsIn(next.scope) - operationsIn(older));
-    this.#listener.replaced(peer, name, turn.at);
-    this.#unstore(name, download, turn.at);
+    this.#listener.onScopeReplaced(peer, name, turn.at);
+    this.#deleteStoredParts(name, download, turn.at);
     if (erased) this.#scrub(name, turn.at); // in case the host stops before the end
-    for (const _ of this.#scopes.tidy(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
+    for (const _ of this.#scopes.cleanUpReplaced(before, (table, key, value) => turn.at.out.put(table, key, value))) yield 2;
     if (erased) {
-      while (next.behind) yield MERGE_STEP; // wait until the erased memories' entries are gone too
+      while (next.hasStaleEntries) yield MERGE_STEP; // wait until the erased memories' entries are gone too
       this.#scrub(name, turn.at);
     }
     this.#downloads.delete(name);
   }
 
   #refuse(peer: string, scope: string, at: Millis, why: Pick<Refusal, 'kind' | 'what'> | null): void {
-    this.#fruitless.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
+    this.#unhelpful.set(`${peer} ${scope}`, { at, refusal: why === null ? null : { ...why, scope, who: peer } });
   }
 
   /** Ends a download and deletes its stored parts, which may contain text that has since been erased. */
   #discard(name: string, turn: Turn): void {
     const download = this.#downloads.get(name);
     if (download !== undefined && download.stored > 0) {
-      this.#unstore(name, download, turn);
+      this.#deleteStoredParts(name, download, turn);
       this.#scrub(name, turn);
     }
     this.#downloads.delete(name);
   }
 
-  #unstore(name: string, download: Download, { out }: Turn): void {
+  #deleteStoredParts(name: string, download: Download, { out }: Turn): void {
     for (let part = 0; part < download.stored; part++) out.put(SNAPSHOT_TABLE, partKey(name, part), null);
     download.stored = 0;
   }
@@ -367,7 +367,7 @@ export class SnapshotTransfers {
     out.put(memory.ERASED_TABLE, hex(this.#scopes.get(name)!.scope.hash.subarray(0, 8)), name);
   }
 
-  #erasuresOf(name: string): number {
+  #erasureCount(name: string): number {
     return this.#scopes.get(name)?.scope.erasures ?? 0;
   }
 

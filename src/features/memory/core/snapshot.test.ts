@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { cheapCrypto, emptyScope, keysOf, pull, TERMS, writerOf } from '../../../../test/fixtures/memory-replica.ts';
 import { hex, seededRandom } from '../../../core/kernel/index.ts';
 import { stateBytes } from './checkpoint.ts';
-import { Cut } from './cut.ts';
+import { Compaction } from './cut.ts';
 import { ScopeLogs } from './durable.ts';
-import { answer, frontier } from './reconcile.ts';
+import { answerRequest, frontier } from './reconcile.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 import { nextWriter } from './writer.ts';
 
@@ -48,7 +48,7 @@ function merge(older, cuts, between = () => {}) {
 }
 
 function compact(scope, stable = () => Infinity) {
-  const cut = new Cut(scope, stable);
+  const cut = new Compaction(scope, stable);
   while (!cut.step(1000));
 }
 
@@ -86,7 +86,7 @@ function wander(seed) {
   const erased = [];
   let merges = 0;
   const takeFrom = (to, from) => {
-    if (answer(from.scope, frontier(to.scope)).cut) {
+    if (answerRequest(from.scope, frontier(to.scope)).cut) {
       const { outcome, forked, scope } = merge(to.scope, cutsOf(from.scope));
       expect([outcome, forked], seed).toEqual(['merged', []]);
       open(to, scope);
@@ -110,7 +110,7 @@ function wander(seed) {
         NOW,
       );
     } else if (what < 4) {
-      const said = scope.fold.operationsOf(record);
+      const said = scope.fold.recordOperations(record);
       const texts = scope.read(record).fields.get('belief')?.values ?? [];
       writer.delete(record, NOW);
       if (what === 3 && writer.erase(record, said, NOW).ok) erased.push(...texts);

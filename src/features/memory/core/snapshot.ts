@@ -7,8 +7,8 @@
  *   entry      8 bytes and a number: a log's id and its length, or a checksum of the compacted logs and `CHECKSUM`
  */
 import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
-import { beginCut, type CutLog, cutOf, parseCut, writeCut } from './cut.ts';
-import { checkCut, dropsPayload, mergeCut } from './cut-merge.ts';
+import { initFromCompactedLog, type CompactedLog, compactedPrefix, parseCompactedLog, writeCompactedLog } from './cut.ts';
+import { verifyCompactedLog, dropsPayload, mergeCompactedLog } from './cut-merge.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
 import type { Log } from './log.ts';
 import type { LogName } from './operation.ts';
@@ -18,25 +18,25 @@ export const PART_BYTES = 65_536; // written and read in half a millisecond
 const PIECE_BYTES = 16_384;
 const CHECKSUM = 2 ** 40; // marks the checksum entry; no log is this long
 /** The costs of folding an operation, adding a log and storing a log, in units of one folded operation. */
-const [FOLDED, TAKEN, STORED] = [1, 200, 400];
-const NOTHING = new Uint8Array(0);
+const [FOLD_COST, ADD_LOG_COST, STORE_COST] = [1, 200, 400];
+const NO_BYTES = new Uint8Array(0);
 
 /** Encodes a snapshot lazily, part by part. The scope must not be compacted meanwhile, or the checksum may not match. */
 export class Snapshot {
   readonly #scope: Scope;
   #pieces: Generator<Uint8Array, void>;
   /** The bytes from `#offset` on that are already encoded. */
-  #window: Uint8Array = NOTHING;
+  #window: Uint8Array = NO_BYTES;
   #offset = 0;
 
   constructor(scope: Scope) {
     this.#scope = scope;
-    this.#pieces = write(scope);
+    this.#pieces = encodePieces(scope);
   }
 
   part(number: number): { readonly bytes: Uint8Array; readonly last: boolean } {
     const from = number * PART_BYTES;
-    if (from < this.#offset) [this.#pieces, this.#window, this.#offset] = [write(this.#scope), NOTHING, 0];
+    if (from < this.#offset) [this.#pieces, this.#window, this.#offset] = [encodePieces(this.#scope), NO_BYTES, 0];
     for (;;) {
       const passed = Math.min(from - this.#offset, this.#window.length);
       this.#window = this.#window.subarray(passed);
@@ -49,27 +49,27 @@ export class Snapshot {
   }
 }
 
-function* write(scope: Scope): Generator<Uint8Array, void> {
+function* encodePieces(scope: Scope): Generator<Uint8Array, void> {
   // Sort the logs, so that the order is the same after a restart and a transfer can resume.
-  const cut = scope.logs.filter(({ base }) => base > 0).toSorted((a, b) => a.low - b.low || a.high - b.high);
+  const compacted = scope.logs.filter(({ base }) => base > 0).toSorted((a, b) => a.low - b.low || a.high - b.high);
   let checksum: Uint8Array = new Uint8Array(8);
-  yield numberBytes(cut.length);
-  for (const log of cut) {
-    const one = new ByteWriter();
-    writeCut(one, scope, log);
-    const bytes = one.bytes.subarray(0, one.at);
+  yield numberBytes(compacted.length);
+  for (const log of compacted) {
+    const logWriter = new ByteWriter();
+    writeCompactedLog(logWriter, scope, log);
+    const bytes = logWriter.bytes.subarray(0, logWriter.at);
     checksum = checksumAfter(checksum, bytes, scope);
     yield concat(numberBytes(bytes.length), bytes);
   }
-  const to = new ByteWriter();
-  to.whole(scope.logs.length + 1);
+  const writer = new ByteWriter();
+  writer.varint(scope.logs.length + 1);
   for (const { first, signed } of scope.logs) {
-    to.raw(first.subarray(0, 8));
-    to.whole(signed);
+    writer.raw(first.subarray(0, 8));
+    writer.varint(signed);
   }
-  to.raw(checksum);
-  to.whole(CHECKSUM);
-  yield to.taken();
+  writer.raw(checksum);
+  writer.varint(CHECKSUM);
+  yield writer.toBytes();
 }
 
 /**
@@ -80,24 +80,24 @@ export function* readSnapshot(
   parts: readonly Uint8Array[],
   scope: Scope,
   resumed: boolean,
-): Generator<number, readonly CutLog[] | null> {
-  const from = new ByteReader(joined(parts));
-  const cuts: CutLog[] = [];
+): Generator<number, readonly CompactedLog[] | null> {
+  const from = new ByteReader(concatParts(parts));
+  const compactedLogs: CompactedLog[] = [];
   let checksum: Uint8Array = new Uint8Array(8);
-  for (let left = from.whole(); left > 0; left--) {
-    const bytes = from.raw(from.whole());
-    const cut = parseCut(new ByteReader(bytes), scope);
-    if (cut === null) return null;
-    cuts.push(cut);
+  for (let left = from.varint(); left > 0; left--) {
+    const bytes = from.raw(from.varint());
+    const compacted = parseCompactedLog(new ByteReader(bytes), scope);
+    if (compacted === null) return null;
+    compactedLogs.push(compacted);
     checksum = checksumAfter(checksum, bytes, scope);
-    yield cut.rows.length * FOLDED;
+    yield compacted.rows.length * FOLD_COST;
   }
   let matches = !resumed;
-  for (let left = from.whole(); left > 0 && !from.bad; left--) {
+  for (let left = from.varint(); left > 0 && !from.failed; left--) {
     const bytes = from.raw(8);
-    if (from.whole() === CHECKSUM) matches = equalBytes(bytes, checksum);
+    if (from.varint() === CHECKSUM) matches = equalBytes(bytes, checksum);
   }
-  return matches && !from.bad && from.at === from.end ? cuts : null;
+  return matches && !from.failed && from.at === from.end ? compactedLogs : null;
 }
 
 export interface Merged {
@@ -115,7 +115,7 @@ export interface Merged {
  * changed log of `into`.
  */
 export function* mergeSnapshot(
-  cuts: readonly CutLog[],
+  compactedLogs: readonly CompactedLog[],
   older: Scope,
   into: Scope,
   now: Millis,
@@ -123,28 +123,28 @@ export function* mergeSnapshot(
 ): Generator<number, Merged> {
   const forked: LogName[] = [];
   const ended = (outcome: Merged['outcome'], erased = false): Merged => ({ outcome, forked, erased });
-  const taken: CutLog[] = [];
-  for (const cut of admitted(cuts, older)) {
-    const verdict = checkCut(cut, older);
+  const accepted: CompactedLog[] = [];
+  for (const compacted of admittedLogs(compactedLogs, older)) {
+    const verdict = verifyCompactedLog(compacted, older);
     if (verdict === 'forged') return ended('forged');
-    if (verdict === 'forked') forked.push(cut.name);
-    else taken.push(cut);
-    yield cut.rows.length * FOLDED;
+    if (verdict === 'forked') forked.push(compacted.name);
+    else accepted.push(compacted);
+    yield compacted.rows.length * FOLD_COST;
   }
-  if (taken.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return ended('unchanged');
+  if (accepted.every(({ name, mark }) => mark.length <= (older.log(name)?.length ?? 0))) return ended('unchanged');
   let erased = false;
-  for (const cut of taken) {
-    const [merged, log] = [mergeCut(cut, older), older.log(cut.name)];
+  for (const compacted of accepted) {
+    const [merged, log] = [mergeCompactedLog(compacted, older), older.log(compacted.name)];
     erased ||= log !== null && (dropsPayload(log, merged) || log.stripped.size > 0);
-    if (beginCut(merged, into) === null) return ended('forged');
-    yield TAKEN;
+    if (initFromCompactedLog(merged, into) === null) return ended('forged');
+    yield ADD_LOG_COST;
   }
   for (const log of older.logs) {
     if (log.base === 0 || (into.log(log.name)?.length ?? 0) > 0) continue;
-    beginCut(cutOf(older, log), into);
-    yield TAKEN;
+    initFromCompactedLog(compactedPrefix(older, log), into);
+    yield ADD_LOG_COST;
   }
-  for (into.foldAgain(); into.refold(1);) yield FOLDED;
+  for (into.startRefold(); into.refold(1);) yield FOLD_COST;
   // Repeat until a whole pass finds nothing to do, so that writes made between steps are copied too.
   for (let busy = true; busy;) {
     busy = false;
@@ -153,10 +153,10 @@ export function* mergeSnapshot(
       if (start >= log.signed) continue;
       if (!copySegments(log, start, into, now)) return ended('forged');
       busy = true;
-      yield TAKEN;
+      yield ADD_LOG_COST;
     }
     if (!busy) for (const proof of older.forks.values()) into.takeFork(proof, now);
-    for (; into.changed.size > 0; yield STORED) {
+    for (; into.changed.size > 0; yield STORE_COST) {
       store();
       busy = true;
     }
@@ -169,14 +169,14 @@ function copySegments(log: Log, start: number, into: Scope, now: Millis): boolea
 }
 
 /** Selects the compacted logs that the scope accepts: those of known or admitted authors, and those that such logs refer to. */
-function admitted(cuts: readonly CutLog[], scope: Scope): ReadonlySet<CutLog> {
-  const keyOf = ({ author, epoch }: LogName): string => `${hex(author)}/${epoch}`;
-  const byName = new Map(cuts.map((cut) => [keyOf(cut.name), cut]));
-  const all = new Set(cuts.filter(({ name }) => scope.log(name) !== null || scope.options.admits?.(name) !== false));
+function admittedLogs(compactedLogs: readonly CompactedLog[], scope: Scope): ReadonlySet<CompactedLog> {
+  const logKey = ({ author, epoch }: LogName): string => `${hex(author)}/${epoch}`;
+  const byName = new Map(compactedLogs.map((compacted) => [logKey(compacted.name), compacted]));
+  const all = new Set(compactedLogs.filter(({ name }) => scope.log(name) !== null || scope.options.admits?.(name) !== false));
   for (const { named } of all) {
     for (const name of named) {
-      const cut = byName.get(keyOf(name));
-      if (cut !== undefined) all.add(cut);
+      const compacted = byName.get(logKey(name));
+      if (compacted !== undefined) all.add(compacted);
     }
   }
   return all;
@@ -187,15 +187,15 @@ function checksumAfter(checksum: Uint8Array, bytes: Uint8Array, { options }: Sco
 }
 
 function numberBytes(value: number): Uint8Array {
-  const to = new ByteWriter();
-  to.whole(value);
-  return to.taken();
+  const writer = new ByteWriter();
+  writer.varint(value);
+  return writer.toBytes();
 }
 
 /** Like `concat`, for more parts than a call can have arguments. */
-function joined(parts: readonly Uint8Array[]): Uint8Array {
-  const to = new ByteWriter();
-  to.reserve(parts.reduce((sum, { length }) => sum + length, 0));
-  for (const part of parts) to.raw(part);
-  return to.bytes.subarray(0, to.at);
+function concatParts(parts: readonly Uint8Array[]): Uint8Array {
+  const writer = new ByteWriter();
+  writer.reserve(parts.reduce((sum, { length }) => sum + length, 0));
+  for (const part of parts) writer.raw(part);
+  return writer.bytes.subarray(0, writer.at);
 }

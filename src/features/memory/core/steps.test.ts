@@ -84,8 +84,8 @@ describe('what came from elsewhere', () => {
       host.say('ann', memory.ReviseIntent, { id, text: `${n}`.padEnd(16_384, n % 2 === 0 ? '\u0001' : 'x') });
     }
     net.run(10_000);
-    const [engram] = a!.engrams();
-    expect([engram!.contested, engram!.text.length, engram!.values.length]).toEqual([true, 16_384, 16]);
+    const [entry] = a!.engrams();
+    expect([entry!.contested, entry!.text.length, entry!.values.length]).toEqual([true, 16_384, 16]);
     const sizes = [...a!.records.values()].map(({ text }) => text.length);
     expect(Math.max(...sizes)).toBeLessThan(256 * 1024);
   });

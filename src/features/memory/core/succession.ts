@@ -3,19 +3,19 @@
  * derived instead of stored, so that all replicas agree on it and erasing the later value undoes it.
  */
 import type { memory } from '../../../core/contracts/index.ts';
-import { isLocal } from './access.ts';
-import { tagsOf } from './engram.ts';
+import { isInstanceScope } from './access.ts';
+import { tagsKey } from './engram.ts';
 
 /** A value of a fact that is valid from a given time. It can end only values of the same `series`. */
-export interface Start {
+export interface DatedValue {
   readonly from: number;
   readonly object: string | null;
   readonly series: string;
 }
 
-export function startsOf(facts: readonly memory.EngramRecord[]): readonly Start[] {
+export function datedValues(facts: readonly memory.EngramRecord[]): readonly DatedValue[] {
   return facts.flatMap((fact) =>
-    fact.validFrom === null ? [] : { from: fact.validFrom, object: fact.object, series: seriesOf(fact) },
+    fact.validFrom === null ? [] : { from: fact.validFrom, object: fact.object, series: seriesKey(fact) },
   );
 }
 
@@ -23,9 +23,9 @@ export function startsOf(facts: readonly memory.EngramRecord[]): readonly Start[
  * Returns the fact with `validTo` set just before the next different value starts. A fact without `validFrom` counts from when it
  * was learned. One with its own `validTo` is unchanged.
  */
-export function endedBy(starts: readonly Start[], fact: memory.EngramRecord): memory.EngramRecord {
+export function withDerivedEnd(starts: readonly DatedValue[], fact: memory.EngramRecord): memory.EngramRecord {
   if (starts.length === 0 || fact.validTo !== null) return fact;
-  const [since, series] = [fact.validFrom ?? fact.at, seriesOf(fact)];
+  const [since, series] = [fact.validFrom ?? fact.at, seriesKey(fact)];
   const later = starts.filter((one) => one.from > since && one.object !== fact.object && one.series === series);
   return later.length === 0 ? fact : { ...fact, validTo: Math.min(...later.map(({ from }) => from)) - 1 };
 }
@@ -34,6 +34,6 @@ export function endedBy(starts: readonly Start[], fact: memory.EngramRecord): me
  * Returns the key of the facts that can end each other: those with the same tags and, outside an instance scope, the same author.
  * Another author's value is a conflict instead, so that a later date cannot override it.
  */
-function seriesOf(fact: memory.EngramRecord): string {
-  return (isLocal(fact.scope) ? '' : fact.author) + tagsOf(fact);
+function seriesKey(fact: memory.EngramRecord): string {
+  return (isInstanceScope(fact.scope) ? '' : fact.author) + tagsKey(fact);
 }

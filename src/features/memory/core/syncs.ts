@@ -8,52 +8,52 @@
 import { memory, memorySync } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, type Json, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
-import { holdersOf, isLocal, mayHold, wholeName } from './access.ts';
-import type { EngramScope } from './engram-scope.ts';
+import { eligibleHosts, isInstanceScope, mayHold, resolveScopeName } from './access.ts';
+import type { EntryScope } from './engram-scope.ts';
 import { LATE_INTERVALS, type PeerState, syncHealth, syncMetrics } from './health.ts';
-import { type Handling, type Heard, no, on, type Part, type Turn } from './part.ts';
-import { placed } from './placement.ts';
-import type { Primaries } from './primaries.ts';
-import type { Rights } from './rights.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import { rankHosts } from './placement.ts';
+import type { PrimaryElection } from './primaries.ts';
+import type { PolicyCheck } from './rights.ts';
 import type { Scope } from './scope.ts';
-import type { Scopes } from './scopes.ts';
-import { type Heard as SessionHeard, type SyncResult, SyncSession } from './session.ts';
+import type { ScopeRegistry } from './scopes.ts';
+import { type SessionOutput as SessionHeard, type SyncResult, SyncSession } from './session.ts';
 
 export const PEER_TABLE = 'peer';
 const SEARCH = 'sync/search/';
-const SOON: Millis = 50; // the delay after a change, so that a burst of writes is synced together
-const BEGUN_MAX = 32; // syncs started, or scopes examined, per turn
-const LOOKS = 5000; // records compared per turn: about a quarter of a millisecond
+const SYNC_DELAY_MS: Millis = 50; // the delay after a change, so that a burst of writes is synced together
+const SYNCS_PER_TURN = 32; // syncs started, or scopes examined, per turn
+const SEARCH_BUDGET = 5000; // records compared per turn: about a quarter of a millisecond
 const MESSAGE_BYTES_MAX = 196_608; // in base64, this is the longest string that a message may contain
 const HEALTH = 'sync/health';
 const HEALTH_LEVELS = { healthy: 0, degraded: 1, unhealthy: 2 } as const;
 
 export { type PeerState, type SyncHealth, syncHealth } from './health.ts';
 
-export class Syncs implements Part {
+export class PeerSync implements MemoryPart {
   readonly name = 'sync';
-  readonly rights: Rights;
-  readonly #scopes: Scopes;
+  readonly rights: PolicyCheck;
+  readonly #scopes: ScopeRegistry;
   readonly #host: string;
   readonly #interval: Millis;
-  readonly #primaries: Primaries | null;
+  readonly #primaries: PrimaryElection | null;
   readonly #sessions = new Map<string, SyncSession>();
   readonly #peers = new Map<string, PeerState>();
   /** Scopes that are due for a sync. */
-  readonly #moved = new Set<string>();
+  readonly #dueScopes = new Set<string>();
   /** The scope whose syncs are being started, and its remaining peers. */
-  #meets: { readonly scope: string; readonly peers: string[] } = { scope: '', peers: [] };
+  #starting: { readonly scope: string; readonly peers: string[] } = { scope: '', peers: [] };
   /**
    * Explicitly requested syncs, by peer and scope. `by` has the addresses to notify. `next` means that a sync was already running
    * and may miss recent writes, so the result of the following one is reported.
    */
-  readonly #asked = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
+  readonly #requested = new Map<string, { readonly by: Set<string>; next: boolean; received: number; sent: number }>();
   /** By peer and scope, requests that a region restriction denied, and whether each was recorded in the ledger. */
-  readonly #elsewhere: Map<string, boolean> = new Map();
+  readonly #regionDenials: Map<string, boolean> = new Map();
   /** Whether the timer for periodic syncs has been started. */
-  #meeting = false;
+  #isPeriodicTimerSet = false;
   /** Called with the result of every sync. */
-  ended: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
+  onSyncEnded: (peer: string, result: SyncResult, turn: Turn) => void = () => {};
   /** Called when a stream to this peer opens or closes, which loses any messages in flight. */
   reconnected: (peer: string) => void = () => {};
   /** Peers that are reached over streams. */
@@ -69,11 +69,11 @@ export class Syncs implements Part {
    * sketches.
    */
   constructor(
-    scopes: Scopes,
+    scopes: ScopeRegistry,
     host: string,
     interval: Millis,
-    rights: Rights,
-    primaries: Primaries | null,
+    rights: PolicyCheck,
+    primaries: PrimaryElection | null,
     salt: string | null = null,
   ) {
     this.#salt = salt;
@@ -84,13 +84,13 @@ export class Syncs implements Part {
     this.#interval = interval;
   }
 
-  get handles(): readonly Handling[] {
+  get handles(): readonly MessageHandler[] {
     return [
-      on(memorySync.SessionEvent, ({ bytes }, heard) => this.#hear(heard.envelope.source, bytes, heard)),
-      on(memorySync.SyncIntent, ({ connection, ...data }, heard) =>
-        connection === undefined ? this.#ask(data, heard) : this.#connection(data.peer, connection, heard),
+      on(memorySync.SessionEvent, ({ bytes }, incoming) => this.#onSessionMessage(incoming.envelope.source, bytes, incoming)),
+      on(memorySync.SyncIntent, ({ connection, ...data }, incoming) =>
+        connection === undefined ? this.#onSyncRequest(data, incoming) : this.#connection(data.peer, connection, incoming),
       ),
-      on(memory.ReplicateIntent, (data, heard) => this.#replicate(data, heard)),
+      on(memory.ReplicateIntent, (data, incoming) => this.#replicate(data, incoming)),
     ];
   }
 
@@ -100,7 +100,7 @@ export class Syncs implements Part {
       this.#peers.set(key, state);
       if (state.onDemand === true) this.#onDemand.add(state.peer);
       out.timer(HEALTH, now);
-    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SOON); // catch up after a restart
+    } else if (table === 'scope') out.timer(`${this.name}/all`, now + SYNC_DELAY_MS); // catch up after a restart
   }
 
   timer(key: string, turn: Turn): void {
@@ -108,35 +108,35 @@ export class Syncs implements Part {
     if (key.startsWith(SEARCH)) {
       const peer = key.slice(SEARCH.length);
       const session = this.#sessions.get(peer);
-      if (session !== undefined) this.#take(peer, session.search(turn.now), turn);
+      if (session !== undefined) this.#applyOutput(peer, session.search(turn.now), turn);
       return;
     }
     if (key === `${this.name}/all`) {
-      for (const scope of this.#scopes.loaded()) this.#moved.add(scope);
-      const lag = [...this.#peers.values()].map(({ peer, scope }) => this.silence(peer, scope, turn.now));
+      for (const scope of this.#scopes.loaded()) this.#dueScopes.add(scope);
+      const lag = [...this.#peers.values()].map(({ peer, scope }) => this.timeSinceInSync(peer, scope, turn.now));
       if (lag.length > 0) turn.out.measure('skein_memory_replication_lag_ms', Math.max(...lag));
       turn.out.timer(key, turn.now + this.#interval);
     }
-    for (let left = BEGUN_MAX; left > 0; left--) {
-      const peer = this.#meets.peers.shift();
-      const [scope] = peer === undefined ? this.#moved : [];
-      if (peer !== undefined) this.begin(peer, this.#meets.scope, turn);
+    for (let left = SYNCS_PER_TURN; left > 0; left--) {
+      const peer = this.#starting.peers.shift();
+      const [scope] = peer === undefined ? this.#dueScopes : [];
+      if (peer !== undefined) this.begin(peer, this.#starting.scope, turn);
       else if (scope === undefined) return;
       else {
-        this.#moved.delete(scope);
-        this.#meets = { scope, peers: [...this.peersOf(scope)] };
+        this.#dueScopes.delete(scope);
+        this.#starting = { scope, peers: [...this.peersFor(scope)] };
       }
     }
     turn.out.timer(`${this.name}/moved`, turn.now + 1);
   }
 
   /** Schedules a sync because the scope has new operations, written locally or received. */
-  moved({ name }: EngramScope, { out, now }: Turn): void {
-    if (this.peersOf(name).length === 0) return;
-    if (!this.#meeting) out.timer(`${this.name}/all`, now + this.#interval);
-    this.#meeting = true;
-    if (this.#moved.size === 0) out.timer(`${this.name}/moved`, now + SOON);
-    this.#moved.add(name);
+  onScopeChanged({ name }: EntryScope, { out, now }: Turn): void {
+    if (this.peersFor(name).length === 0) return;
+    if (!this.#isPeriodicTimerSet) out.timer(`${this.name}/all`, now + this.#interval);
+    this.#isPeriodicTimerSet = true;
+    if (this.#dueScopes.size === 0) out.timer(`${this.name}/moved`, now + SYNC_DELAY_MS);
+    this.#dueScopes.add(name);
   }
 
   peers(after: string, limit: number): readonly PeerState[] {
@@ -145,7 +145,7 @@ export class Syncs implements Part {
   }
 
   /** Counts bytes of sync traffic with a peer. */
-  count(peer: string, direction: 'sent' | 'received', bytes: number, out: Turn['out']): void {
+  countTraffic(peer: string, direction: 'sent' | 'received', bytes: number, out: Turn['out']): void {
     out.measure(`skein_memory_${direction}_bytes_total`, bytes);
     const traffic = this.#traffic.get(peer) ?? { sent: 0, received: 0 };
     traffic[direction] += bytes;
@@ -171,103 +171,103 @@ export class Syncs implements Part {
    * Handles a stream that opened or closed. Each stream gets a new session. Requested syncs that are unfinished at the close are
    * reported as failed.
    */
-  #connection(peer: string | undefined, state: 'opened' | 'closed', heard: Heard): memory.MemoryAnswer {
-    const { speaker, now } = heard;
-    if (!speaker.operator) return no('denied', `${speaker.name} may not report a connection: only an operator may`);
-    if (peer === undefined) return no('invalid', 'a connection needs a peer');
+  #connection(peer: string | undefined, state: 'opened' | 'closed', incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, now } = incoming;
+    if (!requester.operator) return errorAnswer('denied', `${requester.name} may not report a connection: only an operator may`);
+    if (peer === undefined) return errorAnswer('invalid', 'a connection needs a peer');
     this.#onDemand.add(peer);
     this.#sessions.delete(peer);
-    for (const [key, asked] of state === 'closed' ? this.#asked : []) {
+    for (const [key, requested] of state === 'closed' ? this.#requested : []) {
       if (!key.startsWith(`${peer} `)) continue;
-      asked.next = false;
+      requested.next = false;
       const detail = 'the connection was closed before the sync finished';
-      const nothing = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
-      this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...nothing }, heard);
+      const zeroCounts = { received: 0, sent: 0, began: now, lengths: new Uint32Array(0), behind: false };
+      this.#record(peer, { scope: key.slice(peer.length + 1), outcome: 'unequal', detail, ...zeroCounts }, incoming);
     }
-    if (state === 'opened') this.#session(peer, heard); // the session's greeting also gives the stream this host's time
+    if (state === 'opened') this.#session(peer, incoming); // the session's greeting also gives the stream this host's time
     this.reconnected(peer);
     return { ok: true };
   }
 
   /** Sets a scope's replicas and placement. Settings that the request omits keep their values. */
-  #replicate({ scope, replicas, strategy, ...said }: memory.Replicate, heard: Heard): memory.MemoryAnswer {
-    const { speaker, out, now } = heard;
-    const name = wholeName(scope, speaker);
-    if (!speaker.operator) {
-      return no('denied', `${speaker.name} may not set the replicas of ${name}: only an operator may`);
+  #replicate({ scope, replicas, strategy, ...overrides }: memory.Replicate, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, out, now } = incoming;
+    const name = resolveScopeName(scope, requester);
+    if (!requester.operator) {
+      return errorAnswer('denied', `${requester.name} may not set the replicas of ${name}: only an operator may`);
     }
-    if (isLocal(name)) return no('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
-    const denied = this.rights.refusal(heard, name);
+    if (isInstanceScope(name)) return errorAnswer('denied', `${name} cannot be replicated: promote its memories to a wider scope`);
+    const denied = this.rights.refusal(incoming, name);
     if (denied !== null) return denied;
     const settings = this.#scopes.settings(name);
     if (settings.members !== null)
-      return no('invalid', `${name} is replicated to the members of its federation: change the membership instead`);
-    const next = { ...settings, ...said, replicas, ...(strategy === undefined ? {} : { primary: strategy === 'primary' }) };
+      return errorAnswer('invalid', `${name} is replicated to the members of its federation: change the membership instead`);
+    const next = { ...settings, ...overrides, replicas, ...(strategy === undefined ? {} : { primary: strategy === 'primary' }) };
     const { region } = next;
     const outside = region === null ? undefined : replicas.find((each) => each.region !== region);
     if (outside !== undefined) {
       out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region, host: outside.host } });
-      return no(
+      return errorAnswer(
         'region',
         `${name} is restricted to region ${region}, but ${outside.host} is in ${outside.region ?? 'no region'}`,
       );
     }
     this.#scopes.configure(name, next, now, out);
-    out.timer(`${this.name}/all`, now + SOON);
-    this.placed(name, heard);
+    out.timer(`${this.name}/all`, now + SYNC_DELAY_MS);
+    this.onPlacementChanged(name, incoming);
     return { ok: true, scope: name };
   }
 
   /** Called after a scope's placement settings change. Starts the election of a primary if the scope needs one. */
-  placed(name: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
+  onPlacementChanged(name: string, { now, out }: Pick<Turn, 'now' | 'out'>): void {
     if (this.#scopes.settings(name).primary) this.#primaries?.watch(name, now, out);
   }
 
-  #ask({ scope, peer }: { readonly scope?: string; readonly peer?: string }, heard: Heard): memory.MemoryAnswer {
+  #onSyncRequest({ scope, peer }: { readonly scope?: string; readonly peer?: string }, incoming: MessageTurn): memory.MemoryAnswer {
     let begun = 0;
     for (const name of scope === undefined ? this.#scopes.names() : [scope]) {
-      for (const each of this.peersOf(name)) {
+      for (const each of this.peersFor(name)) {
         if (peer !== undefined && peer !== each) continue;
         const key = `${each} ${name}`;
-        const asked = this.#asked.get(key) ?? { by: new Set<string>(), next: false, received: 0, sent: 0 };
-        asked.by.add(heard.envelope.source);
-        asked.next = !this.begin(each, name, heard);
-        this.#asked.set(key, asked);
+        const requested = this.#requested.get(key) ?? { by: new Set<string>(), next: false, received: 0, sent: 0 };
+        requested.by.add(incoming.envelope.source);
+        requested.next = !this.begin(each, name, incoming);
+        this.#requested.set(key, requested);
         begun += 1;
       }
     }
     if (begun > 0) return { ok: true };
-    return no(
+    return errorAnswer(
       'not-found',
       `${peer === undefined ? 'no other host is' : `${peer} is not`} a replica of ${scope ?? 'any scope of this host'}: call replicate() first`,
     );
   }
 
-  #hear(peer: string, text: string, turn: Turn): null {
+  #onSessionMessage(peer: string, text: string, turn: Turn): null {
     const bytes = fromBase64(text);
     if (bytes === null) return null;
-    this.count(peer, 'received', bytes.length, turn.out);
-    this.#take(peer, this.#session(peer, turn).hear(bytes, turn.now), turn);
+    this.countTraffic(peer, 'received', bytes.length, turn.out);
+    this.#applyOutput(peer, this.#session(peer, turn).receive(bytes, turn.now), turn);
     return null;
   }
 
-  #take(peer: string, heard: SessionHeard, turn: Turn): void {
-    for (const [key, told] of this.#elsewhere) {
-      if (told) continue;
-      this.#elsewhere.set(key, true);
+  #applyOutput(peer: string, output: SessionHeard, turn: Turn): void {
+    for (const [key, isAudited] of this.#regionDenials) {
+      if (isAudited) continue;
+      this.#regionDenials.set(key, true);
       const scope = key.slice(key.indexOf(' ') + 1);
       const { region } = this.#scopes.settings(scope);
       turn.out.audit({ kind: 'decision', body: { memory: 'region-refused', scope, region, host: peer } });
     }
-    for (const each of heard.changed) this.#scopes.use(each, turn.out);
-    for (const each of heard.results) this.#ended(peer, each, turn);
-    this.#send(peer, heard.send, turn.out);
-    if (heard.roundTrip !== null) turn.out.measure('skein_memory_round_trip_ms', heard.roundTrip);
-    if (heard.broken !== null) this.#broken(peer, heard.broken, turn.out);
+    for (const each of output.changed) this.#scopes.getForWrite(each, turn.out);
+    for (const each of output.results) this.#ended(peer, each, turn);
+    this.#send(peer, output.send, turn.out);
+    if (output.roundTrip !== null) turn.out.measure('skein_memory_round_trip_ms', output.roundTrip);
+    if (output.broken !== null) this.#onProtocolError(peer, output.broken, turn.out);
     if (this.#sessions.get(peer)?.searching === true) turn.out.timer(`${SEARCH}${peer}`, turn.now + 1);
   }
 
-  #broken(peer: string, detail: string, out: Turn['out']): void {
+  #onProtocolError(peer: string, detail: string, out: Turn['out']): void {
     this.#sessions.delete(peer);
     out.measure('skein_memory_sync_failures_total', 1);
     for (const [key, state] of this.#peers) {
@@ -279,7 +279,7 @@ export class Syncs implements Part {
   }
 
   /** Drops the scope's running exchanges and syncs it with this peer, after a snapshot merge has replaced the scope. */
-  beginAgain(peer: string, scope: string, turn: Turn): void {
+  restart(peer: string, scope: string, turn: Turn): void {
     for (const session of this.#sessions.values()) session.forget(scope);
     this.begin(peer, scope, turn);
   }
@@ -289,11 +289,11 @@ export class Syncs implements Part {
     const { out, now } = turn;
     const key = `${peer} ${scope}`;
     if (!this.#peers.has(key)) {
-      const nothing = { syncs: 0, failures: 0, received: 0, sent: 0, equalAt: 0 };
-      const state = { peer, scope, outcome: 'unequal', detail: 'has not answered yet', since: now, ...nothing } as const;
+      const zeroCounts = { syncs: 0, failures: 0, received: 0, sent: 0, equalAt: 0 };
+      const state = { peer, scope, outcome: 'unequal', detail: 'has not answered yet', since: now, ...zeroCounts } as const;
       this.#peers.set(key, state);
       out.put(PEER_TABLE, key, state);
-      out.timer(HEALTH, now + SOON);
+      out.timer(HEALTH, now + SYNC_DELAY_MS);
     }
     const messages = this.#session(peer, turn).sync(scope, now);
     this.#send(peer, messages, out);
@@ -303,7 +303,7 @@ export class Syncs implements Part {
   #send(peer: string, messages: readonly Uint8Array[], out: Turn['out']): void {
     for (const bytes of messages) {
       if (bytes.length > MESSAGE_BYTES_MAX) continue; // a single memory this large is rejected when it is learned
-      this.count(peer, 'sent', bytes.length, out);
+      this.countTraffic(peer, 'sent', bytes.length, out);
       out.send({
         contract: memorySync.SessionEvent,
         data: { bytes: base64(bytes) },
@@ -316,13 +316,13 @@ export class Syncs implements Part {
   #session(peer: string, { out, now }: Turn): SyncSession {
     let session = this.#sessions.get(peer);
     if (session === undefined) {
-      const mine = (name: string): Scope | null => {
+      const accessibleScope = (name: string): Scope | null => {
         const allowed = mayHold(peer, name, this.#scopes.settings(name));
         const key = `${peer} ${name}`;
-        if (allowed === 'region' && !this.#elsewhere.has(key)) this.#elsewhere.set(key, false);
+        if (allowed === 'region' && !this.#regionDenials.has(key)) this.#regionDenials.set(key, false);
         return allowed === 'yes' ? (this.#scopes.get(name)?.scope ?? null) : null;
       };
-      session = new SyncSession(mine, { ordered: false, looks: LOOKS, salt: this.#salt });
+      session = new SyncSession(accessibleScope, { ordered: false, looks: SEARCH_BUDGET, salt: this.#salt });
       this.#sessions.set(peer, session);
       this.#send(peer, [session.hello(this.#host), session.ping(now)], out);
     }
@@ -331,7 +331,7 @@ export class Syncs implements Part {
 
   #ended(peer: string, result: SyncResult, turn: Turn): void {
     this.#record(peer, result, turn);
-    this.ended(peer, result, turn);
+    this.onSyncEnded(peer, result, turn);
   }
 
   /** Stores a sync's result, updates the metrics, and replies to the callers that requested it. */
@@ -364,43 +364,43 @@ export class Syncs implements Part {
       onDemand,
     };
     this.#peers.set(key, state);
-    const asked = this.#asked.get(key);
+    const requested = this.#requested.get(key);
     // Skip the write for a periodic sync that changed nothing.
-    if (asked !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome)
+    if (requested !== undefined || onDemand || received + sent > 0 || known?.outcome !== outcome)
       out.put(PEER_TABLE, key, state as unknown as Json);
     out.measure('skein_memory_syncs_total', 1);
     out.measure('skein_memory_sync_ms', now - began);
     out.measure('skein_memory_sync_time_ms_total', now - began);
     out.measure('skein_memory_synced_operations_total', received + sent);
     if (!equal) out.measure('skein_memory_sync_failures_total', 1);
-    if (known?.outcome !== outcome) out.timer(HEALTH, now + SOON);
-    if (asked === undefined) return;
-    asked.received += received;
-    asked.sent += sent;
-    if (asked.next && outcome !== 'refused') {
-      asked.next = false;
+    if (known?.outcome !== outcome) out.timer(HEALTH, now + SYNC_DELAY_MS);
+    if (requested === undefined) return;
+    requested.received += received;
+    requested.sent += sent;
+    if (requested.next && outcome !== 'refused') {
+      requested.next = false;
       return;
     }
-    this.#asked.delete(key);
+    this.#requested.delete(key);
     const conflicts = [...(this.#scopes.get(scope)?.conflicts() ?? [])].length;
-    const both = equal && asked.received > 0 && asked.sent > 0;
-    const all = { received: asked.received, sent: asked.sent, outcome: both ? 'merged' : outcome } as const;
+    const both = equal && requested.received > 0 && requested.sent > 0;
+    const all = { received: requested.received, sent: requested.sent, outcome: both ? 'merged' : outcome } as const;
     const data = { peer, scope, detail, ...all, conflicts, took: now - began };
-    for (const audience of asked.by) out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
+    for (const audience of requested.by) out.send({ contract: memorySync.SyncedEvent, data, audience, subject: scope });
   }
 
   /** Returns the time since this peer was last known to be in sync. */
-  silence(peer: string, scope: string, now: Millis): Millis {
+  timeSinceInSync(peer: string, scope: string, now: Millis): Millis {
     const { equalAt = 0, since = now } = this.#peers.get(`${peer} ${scope}`) ?? {};
     return now - Math.max(equalAt, since);
   }
 
   /** Returns the other hosts that replicate a scope. */
-  peersOf(name: string): readonly string[] {
+  peersFor(name: string): readonly string[] {
     const settings = this.#scopes.settings(name);
-    const all = holdersOf(name, settings).filter((host) => host !== this.#host);
+    const all = eligibleHosts(name, settings).filter((host) => host !== this.#host);
     if (settings.factor === null) return all;
-    return placed(name, [...all, this.#host])
+    return rankHosts(name, [...all, this.#host])
       .slice(0, settings.factor)
       .filter((host) => host !== this.#host);
   }
@@ -409,10 +409,10 @@ export class Syncs implements Part {
    * Returns a scope's primary. With a coordination store, that is the elected host, or null until it is known. Without one, it is
    * the top-ranked host that was recently in sync.
    */
-  writerOf(name: string, now: Millis): string | null {
-    if (this.#primaries !== null) return this.#primaries.writerOf(name, now);
-    const here = (host: string): boolean =>
-      host === this.#host || this.silence(host, name, now) <= LATE_INTERVALS * this.#interval;
-    return placed(name, [...this.peersOf(name), this.#host]).find(here)!;
+  currentPrimary(name: string, now: Millis): string | null {
+    if (this.#primaries !== null) return this.#primaries.currentPrimary(name, now);
+    const isAvailable = (host: string): boolean =>
+      host === this.#host || this.timeSinceInSync(host, name, now) <= LATE_INTERVALS * this.#interval;
+    return rankHosts(name, [...this.peersFor(name), this.#host]).find(isAvailable)!;
   }
 }

@@ -4,9 +4,9 @@ import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../te
 import { memory } from '../../../core/contracts/index.ts';
 import { base64 } from '../../../core/kernel/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
-import { Cut } from './cut.ts';
+import { Compaction } from './cut.ts';
 import { ByteWriter } from './lanes.ts';
-import type { Trouble } from './replicas.ts';
+import type { ReplicaProblem } from './replicas.ts';
 
 const scope = 'agent/ann';
 
@@ -16,7 +16,7 @@ function hosts(count: number, operations: number) {
   const net = new MemoryNet(count, (n) => ({ syncEvery: 1000, quota: quota(n === count - 1 ? 1e9 : operations) }));
   const replicas = net.hosts.map((_, n) => net.replica(n));
   for (const host of net.hosts) host.say(host.address, memory.ReplicateIntent, { scope, replicas });
-  const troubles = (n: number) => net.hosts[n]!.room.query({ ask: 'troubles' }) as readonly Trouble[];
+  const troubles = (n: number) => net.hosts[n]!.room.query({ ask: 'troubles' }) as readonly ReplicaProblem[];
   const learn = (n: number, text: string) => net.hosts[n]!.say('ann', memory.LearnIntent, { text });
   return { net, troubles, learn };
 }
@@ -64,7 +64,7 @@ describe('who cannot be trusted with a scope', () => {
     const [log] = kept.logs;
     const exact = () => ({ operations: log!.row(log!.length), bytes: log!.end, invented: 0 });
     expect(log!.usage).toEqual(exact());
-    const cut = new Cut(kept, (each) => each.signed);
+    const cut = new Compaction(kept, (each) => each.signed);
     while (!cut.step(100));
     expect(log!.base).toBe(3);
     expect(log!.usage).toEqual(exact());
@@ -76,7 +76,7 @@ describe('who cannot be trusted with a scope', () => {
     net.run(3000);
     const claims = new ByteWriter();
     claims.raw(Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8));
-    claims.whole(7);
+    claims.varint(7);
     const spoken = {
       id: 'f'.repeat(32) as never,
       source: net.hosts[1]!.address,
@@ -84,7 +84,7 @@ describe('who cannot be trusted with a scope', () => {
       subject: '',
       audience: net.hosts[0]!.address,
     };
-    const data = { scope, heads: base64(claims.taken()) };
+    const data = { scope, heads: base64(claims.toBytes()) };
     net.hosts[0]!.input({ kind: 'message', envelope: makeEnvelope(memory.HeadsState, data, spoken) });
     expect(troubles(0)).toEqual([]);
     learn(1, 'two');

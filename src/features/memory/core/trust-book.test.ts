@@ -4,10 +4,10 @@ import { MemoryHost, START } from '../../../../test/fixtures/memory-host.ts';
 import { cheapCrypto, emptyScope, keysOf } from '../../../../test/fixtures/memory-replica.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { DEFAULT_RULES } from './conflicts.ts';
-import { ENGRAM_FIELDS } from './engram.ts';
-import { EngramScope } from './engram-scope.ts';
+import { ENTRY_FIELDS } from './engram.ts';
+import { EntryScope } from './engram-scope.ts';
 import { TRUST_FAILS, TRUST_HOLDS } from './engrams.ts';
-import { TrustBook } from './trust-book.ts';
+import { TrustEvidence } from './trust-book.ts';
 
 const trust = { model: 'reputation', initial: 500, decay: 900, boost: 50, penalty: 200, bucket: 86_400_000 } as const;
 const config = { trust };
@@ -70,12 +70,12 @@ describe('reputation', () => {
   it('suffers from nothing that another agent of the same host began', () => {
     const crypto = cheapCrypto();
     const rules = { conflicts: DEFAULT_RULES, functional: new Set<string>(), certified: () => true, ceiling: () => 1000 };
-    const universal = emptyScope(crypto, { name: 'universal', fields: ENGRAM_FIELDS });
-    const scope = new EngramScope(universal, keysOf(crypto, 0), { ...rules, speaker: (_, named) => named });
+    const universal = emptyScope(crypto, { name: 'universal', fields: ENTRY_FIELDS });
+    const scope = new EntryScope(universal, keysOf(crypto, 0), { ...rules, speaker: (_, named) => named });
     const written = scope.create({ author: ben, text: 'the lease ends in May' }, START);
-    const id = written.ok ? scope.idOf(written.record) : '';
+    const id = written.ok ? scope.entryId(written.record) : '';
     scope.update(id, { author: 'agent:test/ann', text: 'the lease ends in June' }, START);
-    expect([ben, 'agent:test/cid'].map((author) => scope.wasSaidBy(id, author))).toEqual([true, false]);
+    expect([ben, 'agent:test/cid'].map((author) => scope.wasCreatedBy(id, author))).toEqual([true, false]);
   });
 
   it('takes from other hosts only what is about a claim that is there, and by that author, in whatever order the two come', () => {
@@ -88,11 +88,11 @@ describe('reputation', () => {
       said({ id: 'v4', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c' }),
     ];
     book.changed({ engrams: made, gone: [] });
-    expect(book.table('ann', START)).toEqual({ '*': 500, ann: 1000 });
+    expect(book.tableFor('ann', START)).toEqual({ '*': 500, ann: 1000 });
     book.changed({ engrams: [claim], gone: [] });
-    expect(book.table('ann', START)).toEqual({ '*': 500, ann: 1000, dan: 300 });
+    expect(book.tableFor('ann', START)).toEqual({ '*': 500, ann: 1000, dan: 300 });
     book.changed({ engrams: [], gone: ['c'] });
-    expect(book.table('ann', START)).toEqual({ '*': 500, ann: 1000 });
+    expect(book.tableFor('ann', START)).toEqual({ '*': 500, ann: 1000 });
   });
 
   it('follows for each reader from what he may read', () => {
@@ -101,7 +101,7 @@ describe('reputation', () => {
     const scope = 'collective/alpha';
     const verdict = { id: 'v', author: 'cid', subject: 'dan', relation: TRUST_FAILS, object: 'c', scope: `${scope}|semantic` };
     book.changed({ engrams: [said({ id: 'c', author: 'dan', scope }), said(verdict)], gone: [] });
-    expect([book.table('ann', START).dan, book.table('eve', START).dan]).toEqual([300, undefined]);
+    expect([book.tableFor('ann', START).dan, book.tableFor('eve', START).dan]).toEqual([300, undefined]);
   });
 });
 
@@ -146,8 +146,8 @@ describe('EigenTrust', () => {
   });
 });
 
-function bookOf(members: readonly memory.FederationMember[] = []): TrustBook {
-  return new TrustBook({ trust }, { of: () => [], members: () => members }, { of: () => null });
+function bookOf(members: readonly memory.FederationMember[] = []): TrustEvidence {
+  return new TrustEvidence({ trust }, { federationsFor: () => [], members: () => members }, { of: () => null });
 }
 
 /** As another host says it. */

@@ -6,7 +6,7 @@ import { readValue, skipValue, type Value, valueProblem, writeValue } from './va
 const written = (value: Value): Uint8Array => {
   const to = new ByteWriter();
   writeValue(to, value);
-  return to.taken();
+  return to.toBytes();
 };
 
 const values = fc.letrec<{ value: Value }>((tie) => ({
@@ -31,7 +31,7 @@ describe('a value as bytes', () => {
         const [read, skipped] = [new ByteReader(bytes), new ByteReader(bytes)];
         expect(readValue(read)).toEqual(value);
         skipValue(skipped);
-        expect([read.at, skipped.at, skipped.bad]).toEqual([bytes.length, bytes.length, false]);
+        expect([read.at, skipped.at, skipped.failed]).toEqual([bytes.length, bytes.length, false]);
         expect(written(readValue(new ByteReader(bytes)))).toEqual(bytes);
       }),
       { seed: 7, numRuns: 500 },
@@ -43,7 +43,7 @@ describe('a value as bytes', () => {
       fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
         const from = new ByteReader(bytes);
         skipValue(from);
-        if (!from.bad) expect(() => readValue(new ByteReader(bytes))).not.toThrow();
+        if (!from.failed) expect(() => readValue(new ByteReader(bytes))).not.toThrow();
       }),
       { seed: 8, numRuns: 2000 },
     );

@@ -19,7 +19,7 @@ export type Value = null | boolean | number | string | Uint8Array | readonly Val
 
 export const VALUE_BYTES_MAX = 1_048_576; // a memory is a sentence or a page; larger data belongs in files
 export const VALUE_DEPTH_MAX = 8;
-const SHORT = 126;
+const SHORT_TEXT_BYTES_MAX = 126;
 const DIGITS_MAX = 6;
 const POWERS = [1, 10, 100, 1000, 10_000, 100_000, 1_000_000];
 const HALF_MAX = 4_503_599_627_370_495; // 2^52 - 1, because zigzag encoding doubles the value
@@ -43,97 +43,97 @@ export function valueProblem(value: unknown, depth = 0): string | null {
 }
 
 /** Encodes a value, which must have passed `valueProblem`. */
-export function writeValue(to: ByteWriter, value: Value): void {
-  if (value === null) to.byte(0);
-  else if (typeof value === 'boolean') to.byte(value ? 2 : 1);
-  else if (typeof value === 'number') writeNumber(to, value);
-  else if (typeof value === 'string') writeText(to, value);
+export function writeValue(writer: ByteWriter, value: Value): void {
+  if (value === null) writer.byte(0);
+  else if (typeof value === 'boolean') writer.byte(value ? 2 : 1);
+  else if (typeof value === 'number') writeNumber(writer, value);
+  else if (typeof value === 'string') writeText(writer, value);
   else if (value instanceof Uint8Array) {
-    to.byte(6);
-    to.whole(value.length);
-    to.raw(value);
+    writer.byte(6);
+    writer.varint(value.length);
+    writer.raw(value);
   } else {
-    to.byte(7);
-    to.whole(value.length);
-    for (const each of value) writeValue(to, each);
+    writer.byte(7);
+    writer.varint(value.length);
+    for (const each of value) writeValue(writer, each);
   }
 }
 
-function writeNumber(to: ByteWriter, value: number): void {
+function writeNumber(writer: ByteWriter, value: number): void {
   if (!Object.is(value, -0)) {
     for (let digits = 0; digits <= DIGITS_MAX; digits++) {
-      const whole = Math.round(value * POWERS[digits]!);
-      if (whole > HALF_MAX || whole < -HALF_MAX) break;
-      if (whole / POWERS[digits]! !== value) continue;
-      to.byte(digits === 0 ? 3 : 5);
-      if (digits > 0) to.byte(digits);
-      to.whole(whole < 0 ? -whole * 2 - 1 : whole * 2);
+      const integer = Math.round(value * POWERS[digits]!);
+      if (integer > HALF_MAX || integer < -HALF_MAX) break;
+      if (integer / POWERS[digits]! !== value) continue;
+      writer.byte(digits === 0 ? 3 : 5);
+      if (digits > 0) writer.byte(digits);
+      writer.varint(integer < 0 ? -integer * 2 - 1 : integer * 2);
       return;
     }
   }
   float.setFloat64(0, value);
-  to.byte(4);
-  for (let i = 0; i < 8; i++) to.byte(float.getUint8(i));
+  writer.byte(4);
+  for (let i = 0; i < 8; i++) writer.byte(float.getUint8(i));
 }
 
-function writeText(to: ByteWriter, text: string): void {
-  to.reserve(text.length * 3 + 9);
-  if (text.length * 3 <= SHORT) {
-    const written = utf8Into(text, to.bytes.subarray(to.at + 1));
-    to.bytes[to.at] = 128 + written;
-    to.at += 1 + written;
+function writeText(writer: ByteWriter, text: string): void {
+  writer.reserve(text.length * 3 + 9);
+  if (text.length * 3 <= SHORT_TEXT_BYTES_MAX) {
+    const written = utf8Into(text, writer.bytes.subarray(writer.at + 1));
+    writer.bytes[writer.at] = 128 + written;
+    writer.at += 1 + written;
     return;
   }
-  const start = to.at + 9; // leave space for the length, which is known only after encoding
-  const written = utf8Into(text, to.bytes.subarray(start));
-  if (written <= SHORT) to.byte(128 + written);
+  const start = writer.at + 9; // leave space for the length, which is known only after encoding
+  const written = utf8Into(text, writer.bytes.subarray(start));
+  if (written <= SHORT_TEXT_BYTES_MAX) writer.byte(128 + written);
   else {
-    to.byte(255);
-    to.whole(written);
+    writer.byte(255);
+    writer.varint(written);
   }
-  to.bytes.copyWithin(to.at, start, start + written);
-  to.at += written;
+  writer.bytes.copyWithin(writer.at, start, start + written);
+  writer.at += written;
 }
 
 /** Skips one value, and marks the reader as failed if it is malformed. */
-export function skipValue(from: ByteReader, depth = 0): void {
-  const tag = from.byte();
-  if (tag >= 128) from.skip(tag === 255 ? from.whole() : tag - 128);
-  else if (tag === 3) from.whole();
-  else if (tag === 4) from.skip(8);
+export function skipValue(reader: ByteReader, depth = 0): void {
+  const tag = reader.byte();
+  if (tag >= 128) reader.skip(tag === 255 ? reader.varint() : tag - 128);
+  else if (tag === 3) reader.varint();
+  else if (tag === 4) reader.skip(8);
   else if (tag === 5) {
-    const digits = from.byte();
-    if (digits < 1 || digits > DIGITS_MAX) from.refuse();
-    from.whole();
-  } else if (tag === 6) from.skip(from.whole());
+    const digits = reader.byte();
+    if (digits < 1 || digits > DIGITS_MAX) reader.fail();
+    reader.varint();
+  } else if (tag === 6) reader.skip(reader.varint());
   else if (tag === 7) {
-    const count = from.whole();
-    if (depth >= VALUE_DEPTH_MAX || count > from.end - from.at) from.refuse();
-    for (let i = 0; i < count && !from.bad; i++) skipValue(from, depth + 1);
-  } else if (tag > 2) from.refuse();
+    const count = reader.varint();
+    if (depth >= VALUE_DEPTH_MAX || count > reader.end - reader.at) reader.fail();
+    for (let i = 0; i < count && !reader.failed; i++) skipValue(reader, depth + 1);
+  } else if (tag > 2) reader.fail();
 }
 
 /** Decodes a value that `skipValue` has validated. */
-export function readValue(from: ByteReader): Value {
-  const tag = from.byte();
-  if (tag >= 128) return textOf(from.raw(tag === 255 ? from.whole() : tag - 128));
+export function readValue(reader: ByteReader): Value {
+  const tag = reader.byte();
+  if (tag >= 128) return decodeText(reader.raw(tag === 255 ? reader.varint() : tag - 128));
   if (tag === 0) return null;
   if (tag <= 2) return tag === 2;
-  if (tag === 3) return unzigzag(from.whole());
+  if (tag === 3) return unzigzag(reader.varint());
   if (tag === 4) {
-    for (let i = 0; i < 8; i++) float.setUint8(i, from.byte());
+    for (let i = 0; i < 8; i++) float.setUint8(i, reader.byte());
     return float.getFloat64(0);
   }
   if (tag === 5) {
-    const power = POWERS[from.byte()]!;
-    return unzigzag(from.whole()) / power;
+    const power = POWERS[reader.byte()]!;
+    return unzigzag(reader.varint()) / power;
   }
-  if (tag === 6) return from.raw(from.whole()).slice();
+  if (tag === 6) return reader.raw(reader.varint()).slice();
   assert(tag === 7, `a stored value has the unknown tag ${tag}`);
-  return Array.from({ length: from.whole() }, () => readValue(from));
+  return Array.from({ length: reader.varint() }, () => readValue(reader));
 }
 
-function textOf(bytes: Uint8Array): Value {
+function decodeText(bytes: Uint8Array): Value {
   try {
     return fromUtf8(bytes);
   } catch {
@@ -141,6 +141,6 @@ function textOf(bytes: Uint8Array): Value {
   }
 }
 
-function unzigzag(whole: number): number {
-  return whole % 2 === 0 ? whole / 2 : -(whole + 1) / 2;
+function unzigzag(integer: number): number {
+  return integer % 2 === 0 ? integer / 2 : -(integer + 1) / 2;
 }

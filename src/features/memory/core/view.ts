@@ -5,7 +5,7 @@
  */
 import { compareBytes, equalBytes } from '../../../core/kernel/index.ts';
 import { compareStamps } from '../../../core/structures/index.ts';
-import { DOT_LOG, type LiveRecord } from './live-record.ts';
+import { DOTS_PER_LOG, type LiveRecord } from './live-record.ts';
 import { ByteReader } from './lanes.ts';
 import type { Log } from './log.ts';
 import { ACTIONS, FIELD_ARCHIVED, FIELD_DELETED, OperationReader } from './operation.ts';
@@ -61,13 +61,13 @@ export const EVERY_FIELD = -1;
 export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log[], wanted: number = EVERY_FIELD): LiveItem[] {
   const operations: { readonly log: Log; readonly sequence: number; readonly mask: number }[] = [];
   for (let i = 0; i < live.length; i += 2) {
-    operations.push({ log: logs[Math.floor(live[i]! / DOT_LOG)]!, sequence: live[i]! % DOT_LOG, mask: live[i + 1]! });
+    operations.push({ log: logs[Math.floor(live[i]! / DOTS_PER_LOG)]!, sequence: live[i]! % DOTS_PER_LOG, mask: live[i + 1]! });
   }
   const items: LiveItem[] = [];
   if (operations.length > 1) operations.sort(byTime);
   for (const { log, sequence, mask } of operations) {
     log.read(sequence, operation);
-    if (!says(operation, mask, wanted)) continue;
+    if (!writesWantedField(operation, mask, wanted)) continue;
     const withheld = log.stripped.has(sequence);
     const from = new ByteReader(log.bytes);
     if (!log.values(sequence, operation, from)) continue;
@@ -87,13 +87,13 @@ export function liveItems({ live }: Pick<LiveRecord, 'live'>, logs: readonly Log
 }
 
 /** Whether any of the operation's items in `mask` writes a wanted field. */
-function says({ changes, fields }: OperationReader, mask: number, wanted: number): boolean {
+function writesWantedField({ changes, fields }: OperationReader, mask: number, wanted: number): boolean {
   for (let item = 0; item < changes; item++) if (((mask >>> item) & (wanted >>> fields[item]!) & 1) === 1) return true;
   return false;
 }
 
 /** Builds a record's view from its live items. Returns null if the record is deleted or has no live field. */
-export function viewOf(items: readonly LiveItem[], terms: ScopeTerms, folds: ReadonlyMap<string, CustomFold>): RecordView | null {
+export function buildRecordView(items: readonly LiveItem[], terms: ScopeTerms, folds: ReadonlyMap<string, CustomFold>): RecordView | null {
   const byField = new Map<number, LiveItem[]>();
   let [written, deleted, archived] = [false, false, false];
   for (const each of items) {
@@ -103,21 +103,21 @@ export function viewOf(items: readonly LiveItem[], terms: ScopeTerms, folds: Rea
     const known = terms.fields[field];
     if (known === undefined) continue;
     written = true;
-    if (!belongs(known.kind, action)) continue;
-    const own = byField.get(field);
-    if (own === undefined) byField.set(field, [each]);
-    else own.push(each);
+    if (!isValidAction(known.kind, action)) continue;
+    const fieldItems = byField.get(field);
+    if (fieldItems === undefined) byField.set(field, [each]);
+    else fieldItems.push(each);
   }
   if (!written || (deleted && terms.deleteWins === true)) return null;
   const fields = new Map<string, FieldView>();
-  for (const [field, own] of byField) {
+  for (const [field, fieldItems] of byField) {
     const { name, kind } = terms.fields[field]!;
-    fields.set(name, fieldView(own, kind, folds));
+    fields.set(name, fieldView(fieldItems, kind, folds));
   }
   return { archived, fields };
 }
 
-function belongs(kind: FieldKind, action: number): boolean {
+function isValidAction(kind: FieldKind, action: number): boolean {
   if (kind === 'counter') return action === ACTIONS.count;
   if (kind === 'aw-set') return action === ACTIONS.add;
   if (kind === 'rw-set') return action === ACTIONS.add || action === ACTIONS.remove;
@@ -125,10 +125,10 @@ function belongs(kind: FieldKind, action: number): boolean {
 }
 
 function fieldView(items: readonly LiveItem[], kind: FieldKind, folds: ReadonlyMap<string, CustomFold>): FieldView {
-  const calm = { contested: false, crowded: false, items };
+  const uncontested = { contested: false, crowded: false, items };
   if (kind === 'counter') {
     const sum = items.reduce((total, { value }) => (typeof value === 'number' ? total + value : total), 0);
-    return { value: sum, values: [sum], ...calm };
+    return { value: sum, values: [sum], ...uncontested };
   }
   if (kind === 'aw-set' || kind === 'rw-set') {
     const sorted = items.toSorted((a, b) => compareBytes(a.bytes, b.bytes));
@@ -139,11 +139,11 @@ function fieldView(items: readonly LiveItem[], kind: FieldKind, folds: ReadonlyM
       for (; i < sorted.length && equalBytes(sorted[i]!.bytes, bytes); i++) isRemoved ||= sorted[i]!.action === ACTIONS.remove;
       if (!isRemoved && value !== undefined) list.push(value);
     }
-    return { value: list, values: [list], ...calm };
+    return { value: list, values: [list], ...uncontested };
   }
   if (items.length === 1 && typeof kind === 'string') {
     const { value } = items[0]!; // the common case
-    return { value: value ?? null, values: value === undefined ? [] : [value], ...calm };
+    return { value: value ?? null, values: value === undefined ? [] : [value], ...uncontested };
   }
   const distinct: LiveItem[] = [];
   for (const each of items.toReversed()) {
@@ -153,16 +153,16 @@ function fieldView(items: readonly LiveItem[], kind: FieldKind, folds: ReadonlyM
   const fold = typeof kind === 'object' ? folds.get(kind.custom) : undefined;
   if (fold !== undefined) {
     const value = fold(values.toReversed());
-    return { value, values: [value], ...calm };
+    return { value, values: [value], ...uncontested };
   }
   const contested = kind !== 'lww' && values.length > 1;
   return { value: values[0] ?? null, values, contested, crowded: values.length > SIBLINGS_MAX, items };
 }
 
-type Placed = Pick<LiveItem, 'log' | 'sequence'>;
+type OperationPosition = Pick<LiveItem, 'log' | 'sequence'>;
 
 /** Orders operations by timestamp, then author, then epoch. The order is the same on every replica. */
-export function byTime(a: Placed, b: Placed): number {
+export function byTime(a: OperationPosition, b: OperationPosition): number {
   if (a.log === b.log) return a.sequence - b.sequence;
   return compareStamps(a.log.stamp(a.sequence), b.log.stamp(b.sequence)) || compareLogs(a.log, b.log);
 }

@@ -6,13 +6,13 @@
  * Any key may use the name of an agent that has no known key. If a key becomes known later, the memories written under that name
  * are checked again.
  */
-export class Voices {
+export class AgentKeys {
   readonly #keys: Map<string, Set<string>> = new Map();
   /** Agents whose names have been checked or appear as the author of a stored entry. */
   readonly #used: Set<string> = new Set();
   readonly #trusted: ReadonlySet<string>;
   /** Whether derived entries may show the wrong author, because a key became known for such an agent. The caller resets it. */
-  moved = false;
+  needsRecheck = false;
 
   /** `trusted` lists the keys of hosts that may write as any agent. */
   constructor(trusted: readonly string[]) {
@@ -20,25 +20,25 @@ export class Voices {
   }
 
   /** Records that the agent runs on the host with this key. */
-  met(agent: string, key: string): void {
-    const path = pathOf(agent);
+  add(agent: string, key: string): void {
+    const path = agentPath(agent);
     const keys = this.#keys.get(path) ?? new Set();
     if (keys.has(key)) return;
     this.#keys.set(path, keys.add(key));
-    this.moved ||= this.#used.has(path);
+    this.needsRecheck ||= this.#used.has(path);
   }
 
-  maySpeakFor(key: string, agent: string): boolean {
-    this.used(agent);
-    return this.#trusted.has(key) || (this.#keys.get(pathOf(agent))?.has(key) ?? true);
+  mayWriteAs(key: string, agent: string): boolean {
+    this.markUsed(agent);
+    return this.#trusted.has(key) || (this.#keys.get(agentPath(agent))?.has(key) ?? true);
   }
 
-  used(agent: string): void {
-    this.#used.add(pathOf(agent));
+  markUsed(agent: string): void {
+    this.#used.add(agentPath(agent));
   }
 }
 
 /** Extracts the path from `agent:<realm>/<path>` or `agent/<path>`. */
-function pathOf(agent: string): string {
+function agentPath(agent: string): string {
   return agent.slice(agent.indexOf('/') + 1);
 }

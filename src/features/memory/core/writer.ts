@@ -5,10 +5,10 @@
  */
 import { assert, equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
-import { DOT_LOG, dotOf, type LocalDot } from './live-record.ts';
-import { SEALED_BYTES } from './group-keys.ts';
+import { DOTS_PER_LOG, makeDot, type LocalDot } from './live-record.ts';
+import { ENCRYPTION_OVERHEAD_BYTES } from './group-keys.ts';
 import { ByteReader, ByteWriter } from './lanes.ts';
-import { type Log, use } from './log.ts';
+import { type Log, addUsage } from './log.ts';
 import {
   ACTIONS,
   CHANGES_MAX,
@@ -36,7 +36,7 @@ export type Change =
   | { readonly field: string; readonly remove: Value }
   | { readonly field: string; readonly count: number };
 
-export type Written =
+export type WriteResult =
   | { readonly ok: true; readonly record: LocalDot; readonly dot: LocalDot }
   | {
       readonly ok: false;
@@ -88,7 +88,7 @@ interface LiveChange {
 const FIELD_DELETED_BIT = 1 << FIELD_DELETED;
 const EVERY_FIELD = -1;
 const NO_VALUE = new Uint8Array(0);
-const ownReader = new ByteReader(NO_VALUE);
+const storedReader = new ByteReader(NO_VALUE);
 
 export class ScopeWriter {
   readonly #scope: Scope;
@@ -107,26 +107,26 @@ export class ScopeWriter {
   }
 
   /** Whether the log is full or frozen by a fork, so that the next write needs a new epoch. */
-  get spent(): boolean {
+  get needsNewEpoch(): boolean {
     const { end, length, frozenAt } = this.#log;
     return end >= LOG_BYTES_MAX || length >= LOG_OPERATIONS_MAX || frozenAt !== null;
   }
 
-  create(changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): Written {
+  create(changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
     return this.#write('set', null, changes, now, sources);
   }
 
-  update(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): Written {
+  update(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
     return this.#write('set', record, changes, now, sources);
   }
 
   /** Resolves a conflict among the writes that this replica has. A concurrent write that it lacks reopens the conflict. */
-  resolve(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): Written {
+  resolve(record: LocalDot, changes: readonly Change[], now: number, sources: readonly LocalDot[] = []): WriteResult {
     return this.#write('resolve', record, changes, now, sources);
   }
 
-  archive(record: LocalDot, archived: boolean, now: number): Written {
-    if (!this.#isHere(record)) return noRecord;
+  archive(record: LocalDot, archived: boolean, now: number): WriteResult {
+    if (!this.#isLive(record)) return noRecord;
     this.#payload.at = 0;
     writeValue(this.#payload, archived);
     const masks = new Map<LocalDot, number>();
@@ -134,8 +134,8 @@ export class ScopeWriter {
     return this.#append('archive', record, masks, [], [FIELD_ARCHIVED], [ACTIONS.set], now);
   }
 
-  delete(record: LocalDot, now: number): Written {
-    if (!this.#isHere(record)) return noRecord;
+  delete(record: LocalDot, now: number): WriteResult {
+    if (!this.#isLive(record)) return noRecord;
     const masks = new Map<LocalDot, number>();
     for (const each of this.#live(record, EVERY_FIELD)) supersede(masks, each);
     this.#payload.at = 0;
@@ -143,7 +143,7 @@ export class ScopeWriter {
   }
 
   /** Erases the payloads of these operations on every replica, if this author is allowed to. Their headers and hashes remain. */
-  erase(record: LocalDot, dots: readonly LocalDot[], now: number): Written {
+  erase(record: LocalDot, dots: readonly LocalDot[], now: number): WriteResult {
     if (dots.length === 0) return noRecord;
     this.#payload.at = 0;
     return this.#append('erase', record, new Map(dots.map((dot) => [dot, 0xffff_ffff])), [], [], [], now);
@@ -152,17 +152,17 @@ export class ScopeWriter {
   /** Signs everything written so far, with one signature. */
   sign(): void {
     this.#log.sign(this.#keys);
-    this.#scope.headMoved(this.#log);
+    this.#scope.updateHead(this.#log);
   }
 
-  #write(kind: Kind, record: LocalDot | null, changes: readonly Change[], now: number, sources: readonly LocalDot[]): Written {
+  #write(kind: Kind, record: LocalDot | null, changes: readonly Change[], now: number, sources: readonly LocalDot[]): WriteResult {
     if (changes.length === 0 || changes.length > CHANGES_MAX) {
-      return no('bounds', `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`);
+      return writeError('bounds', `an operation must have 1 to ${CHANGES_MAX} changes, not ${changes.length}`);
     }
-    if (sources.length > SOURCES_MAX) return no('bounds', `an operation names at most ${SOURCES_MAX} sources`);
-    const valued = changes.some((each) => !('set' in each));
-    if (record !== null && !this.#isHere(record)) return noRecord;
-    const live = record === null ? [] : this.#live(record, this.#touched(changes), valued);
+    if (sources.length > SOURCES_MAX) return writeError('bounds', `an operation names at most ${SOURCES_MAX} sources`);
+    const withValues = changes.some((each) => !('set' in each));
+    if (record !== null && !this.#isLive(record)) return noRecord;
+    const live = record === null ? [] : this.#live(record, this.#touchedFields(changes), withValues);
     const masks = new Map<LocalDot, number>();
     for (const each of live) if (each.field === FIELD_DELETED) supersede(masks, each); // a write undeletes the record
     const payload = this.#payload;
@@ -171,15 +171,15 @@ export class ScopeWriter {
     const actions: number[] = [];
     for (const change of changes) {
       const field = this.#fields.get(change.field);
-      if (field === undefined) return no('field', `scope ${this.#scope.terms.name} has no field ${change.field}`);
+      if (field === undefined) return writeError('field', `scope ${this.#scope.terms.name} has no field ${change.field}`);
       const { number, kind: fieldKind } = field;
-      const action = actionOf(change);
-      if (!fits(fieldKind, action) || (action === ACTIONS.set && fields.includes(number))) {
-        return no('field', `field ${change.field} does not support this change: ${Object.keys(change).join(', ')}`);
+      const action = changeAction(change);
+      if (!isValidAction(fieldKind, action) || (action === ACTIONS.set && fields.includes(number))) {
+        return writeError('field', `field ${change.field} does not support this change: ${Object.keys(change).join(', ')}`);
       }
-      const value = valueOf(change);
+      const value = changeValue(change);
       const problem = valueProblem(value);
-      if (problem !== null) return no('value', `field ${change.field}: ${problem}`);
+      if (problem !== null) return writeError('value', `field ${change.field}: ${problem}`);
       const start = payload.at;
       writeValue(payload, value);
       if (action === ACTIONS.set) {
@@ -205,12 +205,12 @@ export class ScopeWriter {
       fields.push(number);
       actions.push(action);
     }
-    if (record === null && fields.length === 0) return no('bounds', 'a new record must set at least one field');
-    if (this.#scope.isOver(this.#log)) {
-      return no('quota', `this host has reached its quota for ${this.#scope.terms.name}: erase memories, or raise config.quota`);
+    if (record === null && fields.length === 0) return writeError('bounds', 'a new record must set at least one field');
+    if (this.#scope.isOverQuota(this.#log)) {
+      return writeError('quota', `this host has reached its quota for ${this.#scope.terms.name}: erase memories, or raise config.quota`);
     }
-    const most = PAYLOAD_BYTES_MAX - SEALED_BYTES;
-    if (payload.at > most) return no('bounds', `an operation holds at most ${most} bytes`);
+    const maxBytes = PAYLOAD_BYTES_MAX - ENCRYPTION_OVERHEAD_BYTES;
+    if (payload.at > maxBytes) return writeError('bounds', `an operation holds at most ${maxBytes} bytes`);
     return this.#append(kind, record, masks, sources, fields, actions, now);
   }
 
@@ -222,52 +222,52 @@ export class ScopeWriter {
     fields: readonly number[],
     actions: readonly number[],
     now: number,
-  ): Written {
+  ): WriteResult {
     const log = this.#log;
-    if (masks.size > SUPERSEDES_MAX) return no('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
-    if (log.frozenAt !== null) return no('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
+    if (masks.size > SUPERSEDES_MAX) return writeError('bounds', `an operation supersedes at most ${SUPERSEDES_MAX} others`);
+    if (log.frozenAt !== null) return writeError('frozen', 'this author signed two histories: its epoch is frozen, open a later one');
     if (Math.min(log.folded, log.foldable) < log.length)
-      return no('frozen', 'this author was revoked and can no longer write to the scope');
+      return writeError('frozen', 'this author was revoked and can no longer write to the scope');
     if (log.keys?.mayWrite === false)
-      return no('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
+      return writeError('sealed', `${this.#scope.terms.name} is encrypted, and this host does not have its key`);
     const sequence = log.length;
-    const dot = dotOf(log.index, sequence);
+    const dot = makeDot(log.index, sequence);
     // Other logs are numbered in order of first reference. Those below this number have already been named in full.
     let named = log.logs.length;
-    const of = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
+    const target = (record ?? dot) === dot ? null : this.#reference(record!, masks.get(record!) ?? 0);
     const supersedes: number[] = [];
-    for (const [other, mask] of masks) if (other !== record) supersedes.push(this.#number(other), other % DOT_LOG, mask);
-    const from: number[] = [];
-    for (const source of sources) from.push(this.#number(source), source % DOT_LOG);
+    for (const [other, mask] of masks) if (other !== record) supersedes.push(this.#referenceNumber(other), other % DOTS_PER_LOG, mask);
+    const sourceReferences: number[] = [];
+    for (const source of sources) sourceReferences.push(this.#referenceNumber(source), source % DOTS_PER_LOG);
     const stamp = this.#scope.options.clock.stamp(now);
     const to = this.#operation;
     const values = this.#payload.bytes.subarray(0, this.#payload.at);
     const sealed = log.keys !== null && values.length > 0;
-    const said = sealed ? log.keys.seal({ first: log.first, sequence, ...stamp }, values) : values;
+    const payloadBytes = sealed ? log.keys.seal({ first: log.first, sequence, ...stamp }, values) : values;
     to.at = 0;
-    const parts = { kind, record: of, supersedes, sources: from, fields, actions, sealed };
-    writeHeader(to, parts, stamp, log.stamp(sequence - 1), said.length, (number) => {
+    const parts = { kind, record: target, supersedes, sources: sourceReferences, fields, actions, sealed };
+    writeHeader(to, parts, stamp, log.stamp(sequence - 1), payloadBytes.length, (number) => {
       if (number < named) return null;
       named += 1;
       return this.#scope.logs[log.logs[number]!]!.name;
     });
     const payload = to.at;
-    to.raw(said);
+    to.raw(payloadBytes);
     log.write(to.bytes.subarray(0, to.at), payload, stamp);
-    use(log.usage, 1, to.at);
+    addUsage(log.usage, 1, to.at);
     if (kind === 'erase') this.#scope.erasures += 1;
     assert(log.folded === sequence, 'an own operation counts at once');
-    this.#scope.fold.next(log);
+    this.#scope.fold.applyNext(log);
     return { ok: true, record: record ?? dot, dot };
   }
 
   #reference(record: LocalDot, mask: number): { readonly log: number; readonly seq: number; readonly mask: number } {
-    return { log: this.#number(record), seq: record % DOT_LOG, mask };
+    return { log: this.#referenceNumber(record), seq: record % DOTS_PER_LOG, mask };
   }
 
-  #number(dot: LocalDot): number {
+  #referenceNumber(dot: LocalDot): number {
     const log = this.#log;
-    const index = Math.floor(dot / DOT_LOG);
+    const index = Math.floor(dot / DOTS_PER_LOG);
     const known = log.numbers.get(index);
     if (known !== undefined) return known;
     const number = log.logs.push(index) - 1;
@@ -276,31 +276,31 @@ export class ScopeWriter {
   }
 
   #isOwn(dot: LocalDot): boolean {
-    return Math.floor(dot / DOT_LOG) === this.#log.index;
+    return Math.floor(dot / DOTS_PER_LOG) === this.#log.index;
   }
 
-  #touched(changes: readonly Change[]): number {
+  #touchedFields(changes: readonly Change[]): number {
     let touched = FIELD_DELETED_BIT;
     for (const { field } of changes) touched |= 1 << (this.#fields.get(field)?.number ?? 0);
     return touched;
   }
 
-  #isHere(record: LocalDot): boolean {
+  #isLive(record: LocalDot): boolean {
     return (this.#scope.fold.record(record)?.live.length ?? 0) > 0;
   }
 
-  /** Returns the record's live items in the fields of the bit mask `wanted`. With `valued`, also reads their values. */
-  #live(record: LocalDot, wanted: number, valued = false): readonly LiveChange[] {
+  /** Returns the record's live items in the fields of the bit mask `wanted`. With `withValues`, also reads their values. */
+  #live(record: LocalDot, wanted: number, withValues = false): readonly LiveChange[] {
     const live = this.#scope.fold.record(record)?.live ?? [];
     const items: LiveChange[] = [];
     const reader = this.#reader;
     for (let i = 0; i < live.length; i += 2) {
       const dot = live[i]!;
-      const log = this.#scope.logs[Math.floor(dot / DOT_LOG)]!;
-      const sequence = dot % DOT_LOG;
+      const log = this.#scope.logs[Math.floor(dot / DOTS_PER_LOG)]!;
+      const sequence = dot % DOTS_PER_LOG;
       log.read(sequence, reader);
-      const from = ownReader;
-      const withheld = !valued || log.stripped.has(sequence) || !log.values(sequence, reader, from);
+      const from = storedReader;
+      const withheld = !withValues || log.stripped.has(sequence) || !log.values(sequence, reader, from);
       for (let item = 0; item < reader.changes; item++) {
         const start = from.at;
         if (!withheld && reader.actions[item] !== ACTIONS.delete) skipValue(from);
@@ -317,26 +317,26 @@ function supersede(masks: Map<LocalDot, number>, { dot, item }: LiveChange): voi
   masks.set(dot, ((masks.get(dot) ?? 0) | (1 << item)) >>> 0);
 }
 
-function actionOf(change: Change): number {
+function changeAction(change: Change): number {
   if ('set' in change) return ACTIONS.set;
   if ('add' in change) return ACTIONS.add;
   return 'remove' in change ? ACTIONS.remove : ACTIONS.count;
 }
 
-function valueOf(change: Change): Value {
+function changeValue(change: Change): Value {
   if ('set' in change) return change.set;
   if ('add' in change) return change.add;
   return 'remove' in change ? change.remove : change.count;
 }
 
-function fits(kind: FieldKind, action: number): boolean {
+function isValidAction(kind: FieldKind, action: number): boolean {
   if (kind === 'counter') return action === ACTIONS.count;
   const isSet = kind === 'aw-set' || kind === 'rw-set';
   return isSet ? action === ACTIONS.add || action === ACTIONS.remove : action === ACTIONS.set;
 }
 
-function no(reason: Exclude<Written, { ok: true }>['reason'], message: string): Written {
+function writeError(reason: Exclude<WriteResult, { ok: true }>['reason'], message: string): WriteResult {
   return { ok: false, reason, message };
 }
 
-const noRecord: Written = no('no-record', 'this replica does not have the record: read it again, or sync first');
+const noRecord: WriteResult = writeError('no-record', 'this replica does not have the record: read it again, or sync first');

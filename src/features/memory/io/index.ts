@@ -6,7 +6,7 @@ export type { Similar, SimilarResult } from './recall/similar.ts';
 export { Embedder, type EmbedderOptions, type EmbeddingAccount } from './vectors/embedder.ts';
 export { type EmbeddingModel, endpointProvider, sdkProvider, type Provider } from './vectors/providers.ts';
 export { type EmbeddingStatus, SemanticIndex } from './vectors/semantic-index.ts';
-export { Tracker, type TrackerOptions } from './vectors/tracker.ts';
+export { VectorTracker, type VectorTrackerOptions } from './vectors/tracker.ts';
 export { purgeVectors, removeVectors, VECTOR_SEGMENT } from './vectors/vector-file.ts';
 export { withShortText } from './recall/long-query.ts';
 export { checkIndexFormat } from './recall/index-file.ts';

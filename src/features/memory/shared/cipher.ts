@@ -3,8 +3,8 @@
  * encrypted.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import { messageOf } from '../../../core/kernel/index.ts';
-import { masterOf } from '../../../runtime/embedded/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { deriveMasterKey } from '../../../runtime/embedded/index.ts';
 import { MemoryRefused } from '../errors.ts';
 
 const [PLAIN, ENCRYPTED] = [0, 1];
@@ -19,7 +19,7 @@ export interface Cipher {
 /** Returns an AES-256-GCM cipher whose key is derived from a memory's passphrase, or null if the passphrase is empty. */
 export function passphraseCipher(name: string, passphrase: string = process.env.SKEIN_MEMORY_KEY ?? ''): Cipher | null {
   if (passphrase === '') return null;
-  const key = masterOf(passphrase, `shared memory ${name}`);
+  const key = deriveMasterKey(passphrase, `shared memory ${name}`);
   return {
     seal(bytes, context) {
       const nonce = randomBytes(NONCE_BYTES);
@@ -48,6 +48,6 @@ export async function openValue(cipher: Cipher | null, stored: Uint8Array, conte
   try {
     return new Uint8Array(await cipher.open(stored.subarray(1), context));
   } catch (error) {
-    throw new MemoryRefused('denied', `the memory in ${server} cannot be decrypted (${messageOf(error)}): ${advice}`);
+    throw new MemoryRefused('denied', `the memory in ${server} cannot be decrypted (${errorMessage(error)}): ${advice}`);
   }
 }

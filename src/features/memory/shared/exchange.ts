@@ -9,7 +9,7 @@ import type { RelayTurn } from '../core/relay.ts';
 import { MemoryRefused } from '../errors.ts';
 import { type Cipher, openValue, sealValue } from './cipher.ts';
 import type { SharedRows } from './rows.ts';
-import type { Turns } from './turns.ts';
+import type { TurnRunner } from './turns.ts';
 
 const PAGE_ROWS = 256;
 const EMPTY: RowsHead = { id: '', version: 0 };
@@ -22,7 +22,7 @@ export interface SharedStore {
 }
 
 export interface Replica {
-  readonly turns: Turns;
+  readonly turns: TurnRunner;
   /** Resolves when the received operations are visible and durable. */
   settled(): Promise<void>;
   /** Erases a memory that another replica has stored under the same idempotency key. */
@@ -66,7 +66,7 @@ export class Exchange {
       do await this.#pull();
       while (this.#isChanged && !(await this.#push()));
     } catch (error) {
-      this.#forget(); // reread everything next time, because the server may come back with older data
+      this.#reset(); // reread everything next time, because the server may come back with older data
       if (error instanceof BadRow)
         throw new MemoryRefused('invalid', `cannot read the memory in ${this.store.rows.name}: ${error.message}`);
       throw error;
@@ -80,14 +80,14 @@ export class Exchange {
     for (let isLast = false; !isLast;) {
       const { head, rows } = await store.read(this.#head.version, PAGE_ROWS);
       if (this.#head.version > 0 && (head.id !== this.#head.id || head.version < this.#head.version)) {
-        this.#forget();
+        this.#reset();
         continue;
       }
       if (rows.length > 0) {
         const opened = await Promise.all(
           rows.map(async ({ key, version, bytes }) => ({ key, version, bytes: await openValue(cipher, bytes, key, store.name) })),
         );
-        await this.#replica.turns.stepwise((turn) => this.#index.take(opened, turn));
+        await this.#replica.turns.stepwise((turn) => this.#index.apply(opened, turn));
         this.#isChanged = hasTaken = true;
       }
       isLast = rows.length < PAGE_ROWS;
@@ -123,8 +123,8 @@ export class Exchange {
   #collect(turn: RelayTurn): { readonly outgoing: Outgoing; readonly claims: readonly (readonly [string, string])[] } {
     this.#isChanged = false;
     for (const id of turn.claims.keys()) {
-      const scope = turn.scopes.of(id)?.name;
-      if (scope === undefined || !this.#index.shares(scope, turn) || this.#index.has(id, turn)) turn.dropClaim(id);
+      const scope = turn.scopes.findByEntryId(id)?.name;
+      if (scope === undefined || !this.#index.isShared(scope, turn) || this.#index.has(id, turn)) turn.dropClaim(id);
     }
     return { outgoing: this.#index.outgoing(turn), claims: [...turn.claims] };
   }
@@ -137,7 +137,7 @@ export class Exchange {
     await this.#replica.turns.once((turn) => turn.dropClaim(id));
   }
 
-  #forget(): void {
+  #reset(): void {
     [this.#index, this.#head, this.#isChanged] = [new RelayIndex(this.store.selects), EMPTY, true];
   }
 }

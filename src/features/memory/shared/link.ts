@@ -3,12 +3,12 @@
  * requests wait for the stores where consistency requires it.
  */
 import { memory } from '../../../core/contracts/index.ts';
-import { type Json, messageOf } from '../../../core/kernel/index.ts';
+import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { claimKey } from '../core/relay.ts';
 import { Exchange, type SharedStore } from './exchange.ts';
-import { Turns } from './turns.ts';
+import { TurnRunner } from './turns.ts';
 
 const POLL_MS = 1000;
 const CHANGED_MS = 50; // the delay after a change, so that a burst of writes is synced together
@@ -29,17 +29,17 @@ export interface Sharing {
 export type MemoryHost = Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'>;
 
 export class StoreLink {
-  readonly turns: Turns;
+  readonly turns: TurnRunner;
   readonly #sharing: Sharing;
   readonly #exchanges: readonly Exchange[];
   #timer: NodeJS.Timeout | undefined;
-  #isSoon = false;
+  #isChangeScheduled = false;
   #isRunning = false;
   #problem: string | null = null;
 
   constructor(sharing: Sharing, host: Promise<OpenHost>, settled: () => Promise<void>) {
     this.#sharing = sharing;
-    this.turns = new Turns(host, sharing.isAuthoritative);
+    this.turns = new TurnRunner(host, sharing.isAuthoritative);
     const discard = async (id: string): Promise<void> => {
       const opened = await host;
       // If a policy forbids this, the duplicate stays.
@@ -59,15 +59,15 @@ export class StoreLink {
   /** Schedules a sync, because operations were committed. */
   changed(): void {
     for (const exchange of this.#exchanges) exchange.changed();
-    if (!this.#isSoon && this.#problem === null) this.#schedule(CHANGED_MS);
+    if (!this.#isChangeScheduled && this.#problem === null) this.#schedule(CHANGED_MS);
   }
 
   sync(): Promise<void> {
-    return allOf(this.#exchanges.map((exchange) => exchange.sync()));
+    return awaitAll(this.#exchanges.map((exchange) => exchange.sync()));
   }
 
   flush(): Promise<void> {
-    return allOf(this.#exchanges.map((exchange) => exchange.flush()));
+    return awaitAll(this.#exchanges.map((exchange) => exchange.flush()));
   }
 
   /** Wraps the host for the memory's client, so that requests and `close` sync with the stores where needed. */
@@ -75,27 +75,27 @@ export class StoreLink {
     return {
       address: host.address,
       bus: host.bus,
-      ask: (room, question) => host.ask(room, question),
-      say: (contract, data, spoken) =>
-        this.#sharing.isAuthoritative ? this.#say(host, contract, data, spoken) : host.say(contract, data, spoken),
+      ask: (actor, question) => host.ask(actor, question),
+      say: (contract, data, headers) =>
+        this.#sharing.isAuthoritative ? this.#say(host, contract, data, headers) : host.say(contract, data, headers),
       close: async () => {
         const wasRunning = this.#isRunning;
         this.#isRunning = false;
         clearTimeout(this.#timer);
         // If this flush fails, the replica keeps its changes and sends them when it is next opened.
-        if (wasRunning) await this.flush().catch((error: unknown) => this.#report(messageOf(error)));
+        if (wasRunning) await this.flush().catch((error: unknown) => this.#report(errorMessage(error)));
         this.#sharing.close?.();
         await host.close();
       },
     };
   }
 
-  async #say<T>(host: OpenHost, contract: Contract<T>, data: T, spoken: Parameters<typeof host.say<T>>[2]): Promise<Json> {
+  async #say<T>(host: OpenHost, contract: Contract<T>, data: T, headers: Parameters<typeof host.say<T>>[2]): Promise<Json> {
     if (READS.has(contract.type)) {
       await this.sync();
-      return host.say(contract, data, spoken);
+      return host.say(contract, data, headers);
     }
-    const { source, idempotencyKey } = spoken ?? {};
+    const { source, idempotencyKey } = headers ?? {};
     const isKeyed = contract.type === memory.LearnIntent.type && source !== undefined && idempotencyKey !== undefined;
     const claimed = async (): Promise<string | null> =>
       isKeyed ? this.#exchanges[0]!.store.rows.claimed(claimKey(source, idempotencyKey)) : null;
@@ -103,7 +103,7 @@ export class StoreLink {
     if (contract.type !== memory.LearnIntent.type) await this.sync();
     const first = await claimed();
     if (first !== null) return { ok: true, id: first, token: first };
-    const answer = (await host.say(contract, data, spoken)) as unknown as memory.MemoryAnswer;
+    const answer = (await host.say(contract, data, headers)) as unknown as memory.MemoryAnswer;
     if (!answer.ok) return answer;
     for (const exchange of this.#exchanges) exchange.changed();
     await this.sync();
@@ -114,15 +114,15 @@ export class StoreLink {
   #schedule(ms: number): void {
     if (!this.#isRunning) return;
     clearTimeout(this.#timer);
-    this.#isSoon = ms === CHANGED_MS;
+    this.#isChangeScheduled = ms === CHANGED_MS;
     this.#timer = setTimeout(() => void this.#poll(), ms).unref();
   }
 
   async #poll(): Promise<void> {
-    this.#isSoon = false;
-    const problem = await this.sync().then(() => null, messageOf);
+    this.#isChangeScheduled = false;
+    const problem = await this.sync().then(() => null, errorMessage);
     if (this.#isRunning) this.#report(problem);
-    if (!this.#isSoon) this.#schedule(POLL_MS);
+    if (!this.#isChangeScheduled) this.#schedule(POLL_MS);
   }
 
   #report(problem: string | null): void {
@@ -132,7 +132,7 @@ export class StoreLink {
 }
 
 /** Like `Promise.all`, but rejects only after all promises have settled. */
-async function allOf(promises: readonly Promise<void>[]): Promise<void> {
+async function awaitAll(promises: readonly Promise<void>[]): Promise<void> {
   await Promise.allSettled(promises);
   await Promise.all(promises);
 }

@@ -9,7 +9,7 @@ import { MemoryRefused } from '../errors.ts';
 
 const TURN_COST = 1000; // the work per turn, in units of one applied operation
 
-export class Turns implements RelayJobs {
+export class TurnRunner implements RelayJobs {
   readonly deduplicates: boolean;
   readonly #host: Promise<OpenHost>;
   readonly #jobs = new Map<number, (turn: RelayTurn) => void>();

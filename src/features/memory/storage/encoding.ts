@@ -28,7 +28,7 @@ const WRITTEN =
  * The default fields of a memory entry, in canonical JSON order. `undefined` means that there is no default. These values are
  * part of the stored format, so never change one.
  */
-function defaultsOf(id: string, at: Json | undefined): Fields {
+function entryDefaults(id: string, at: Json | undefined): Fields {
   return {
     archived: false,
     at: undefined,
@@ -64,11 +64,11 @@ function defaultsOf(id: string, at: Json | undefined): Fields {
 export function encodeRecord(write: RecordWrite): RecordWrite {
   const { table, key, value } = write;
   if (value === null) return write;
-  if (isKeyRecord(write)) {
+  if (isIdempotencyRecord(write)) {
     const [, id, scope, until] = WRITTEN.exec(value) ?? [];
     return id === undefined ? write : { ...write, value: `[${until},"${id}","${scope}"]` };
   }
-  if (!isSummed(write)) return write;
+  if (!hasChecksum(write)) return write;
   const rest = (table === memory.ENGRAM_TABLE ? withoutDefaults(key, value) : value).slice(1);
   return { ...write, value: `{"sum":${crc32(key + rest)},${rest}` };
 }
@@ -76,11 +76,11 @@ export function encodeRecord(write: RecordWrite): RecordWrite {
 /** Decodes stored records, and leaves out those that fail their checksum. */
 export function decodeRecords(records: readonly StoredWrite[], onDamaged?: (record: StoredWrite) => void): StoredWrite[] {
   return records.flatMap((record) => {
-    if (isKeyRecord(record) && record.value.startsWith('[')) {
+    if (isIdempotencyRecord(record) && record.value.startsWith('[')) {
       const [until, id, scope] = JSON.parse(record.value) as [number, string, string];
       return { ...record, value: JSON.stringify({ result: JSON.stringify({ id, ok: true, scope, token: id }), until }) };
     }
-    if (!isSummed(record) || record.version > RECORD_VERSION) return record; // the host rejects a newer version itself
+    if (!hasChecksum(record) || record.version > RECORD_VERSION) return record; // the host rejects a newer version itself
     const value = decodeValue(record);
     if (value !== null) return { ...record, value: JSON.stringify(value) };
     onDamaged?.(record);
@@ -96,35 +96,35 @@ export function decodeValue(record: StoredWrite): Json | null {
       `record ${room}/${table}/${key} has version ${version}, but this program reads up to version ${RECORD_VERSION}: open it with the newer version that wrote it`,
     );
   }
-  if (!isSummed(record)) return parsed(value);
+  if (!hasChecksum(record)) return parseJsonOrNull(value);
   const [start, sum] = SUM.exec(value) ?? [];
   const rest = value.slice(start?.length);
   if (start === undefined || crc32(key + rest) !== Number(sum)) return null;
   const fields = JSON.parse(`{${rest}`) as Fields;
-  return (table === memory.ENGRAM_TABLE ? Object.assign(defaultsOf(key, fields['at']), fields) : fields) as Json;
+  return (table === memory.ENGRAM_TABLE ? Object.assign(entryDefaults(key, fields['at']), fields) : fields) as Json;
 }
 
 function withoutDefaults(id: string, text: string): string {
   const fields = JSON.parse(text) as Fields;
-  const defaults = defaultsOf(id, fields['at']);
+  const defaults = entryDefaults(id, fields['at']);
   const kept: Fields = {};
   for (const [name, value] of Object.entries(fields)) {
-    const usual = defaults[name];
-    const isUsual = Array.isArray(usual) ? Array.isArray(value) && value.length === 0 : value === usual;
-    if (!isUsual) kept[name] = value;
+    const defaultValue = defaults[name];
+    const isDefault = Array.isArray(defaultValue) ? Array.isArray(value) && value.length === 0 : value === defaultValue;
+    if (!isDefault) kept[name] = value;
   }
   return JSON.stringify(kept);
 }
 
-function isSummed({ room, table, version }: RecordWrite): boolean {
+function hasChecksum({ room, table, version }: RecordWrite): boolean {
   return room === memory.MEMORY_ROOM && version > 1 && (table === memory.ENGRAM_TABLE || table === SUMMARY_TABLE);
 }
 
-function isKeyRecord({ room, table }: RecordWrite): boolean {
-  return room === host.HOST_ROOM && table === KEYS_TABLE;
+function isIdempotencyRecord({ room, table }: RecordWrite): boolean {
+  return room === host.HOST_ACTOR && table === KEYS_TABLE;
 }
 
-function parsed(text: string): Json | null {
+function parseJsonOrNull(text: string): Json | null {
   try {
     return JSON.parse(text) as Json;
   } catch {

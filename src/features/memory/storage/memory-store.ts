@@ -11,9 +11,9 @@ import type {
   Survives,
   TableName,
 } from '../../../core/ports/index.ts';
-import { isSealed, SealedStore, type SegmentKeys, unsealed } from '../../../runtime/embedded/index.ts';
+import { isSealed, SealedStore, type SegmentKeys, decryptSegmentRecords } from '../../../runtime/embedded/index.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
-import { segmentOf } from '../keys.ts';
+import { encryptionSegment } from '../keys.ts';
 import { MemoryRecords } from '../records.ts';
 import { decodeRecords, decodeValue, encodeRecord } from './encoding.ts';
 
@@ -37,7 +37,7 @@ export class MemoryStore implements Store {
 
   /** Sets the underlying store. Call it before `open`. */
   over(file: Store): this {
-    this.#store = this.#keys === null ? file : new SealedStore(file, this.#keys, segmentOf);
+    this.#store = this.#keys === null ? file : new SealedStore(file, this.#keys, encryptionSegment);
     return this;
   }
 
@@ -47,7 +47,7 @@ export class MemoryStore implements Store {
 
   /** Whether records that were written before the memory was encrypted are still in plain text. */
   get exposed(): boolean {
-    return this.#store instanceof SealedStore && (this.#store.exposed || this.#hasReadPlainText);
+    return this.#store instanceof SealedStore && (this.#store.hasPlaintextRecords || this.#hasReadPlainText);
   }
 
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
@@ -79,7 +79,7 @@ export class MemoryStore implements Store {
 
   #decode(stored: StoredWrite): Json | null {
     this.#hasReadPlainText ||= !isSealed(stored.value);
-    const [record] = this.#keys === null ? [stored] : unsealed([stored], this.#keys, segmentOf);
+    const [record] = this.#keys === null ? [stored] : decryptSegmentRecords([stored], this.#keys, encryptionSegment);
     const value = record === undefined ? null : decodeValue(record);
     if (value === null) this.onDamaged(stored);
     return value;

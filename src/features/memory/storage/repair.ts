@@ -8,15 +8,15 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import type { StoredWrite, Telemetry } from '../../../core/ports/index.ts';
 import { LoadIntent } from '../core/lazy-load.ts';
 
-export function repairs(home: string, opened: Promise<OpenHost>, telemetry: Telemetry): (record: StoredWrite) => void {
+export function createDamageHandler(home: string, opened: Promise<OpenHost>, telemetry: Telemetry): (record: StoredWrite) => void {
   const reported = new Set<string>();
   return ({ table, key }) => {
     const name = `${table}/${key}`;
     if (reported.has(name)) return;
     reported.add(name);
     telemetry.measure('skein_memory_damaged_records_total', 1);
-    const next = table === 'log' ? 'restore a backup, or sync with a replica' : 'it is rebuilt from the log';
-    warn(`the record ${name} of the memory in ${home} is damaged and was not used: ${next}`);
+    const advice = table === 'log' ? 'restore a backup, or sync with a replica' : 'it is rebuilt from the log';
+    warn(`the record ${name} of the memory in ${home} is damaged and was not used: ${advice}`);
     if (table !== memory.ENGRAM_TABLE) return;
     // If the memory closes first, the next read reports the record again.
     opened.then((host) => host.say(LoadIntent, { damaged: key }, { source: host.address })).catch(() => {});

@@ -23,16 +23,16 @@ export function compareEarlierNotes(
   notes: readonly ImportedNote[],
   current: ReadonlyMap<string, string>,
 ): { readonly outdated: string[]; readonly doubtful: Set<string> } {
-  const names = new Set(Array.from(current.values(), fileNameOf));
+  const names = new Set(Array.from(current.values(), originFileName));
   const paragraphs = notes.flatMap(({ id, origin, changed }): Paragraph[] => {
-    const [[, sequence], name] = [id.split('.'), fileNameOf(origin)];
+    const [[, sequence], name] = [id.split('.'), originFileName(origin)];
     if (name === '' || !names.has(name)) return [];
     return [{ id, name, changed, sequence: Number.parseInt(sequence!, 36), line: Number(origin!.slice(name.length + 1)) }];
   });
   const [outdated, doubtful] = [[] as string[], new Set<string>()];
-  for (const together of Map.groupBy(paragraphs, ({ name }) => name).values())
-    for (const file of splitIntoFiles(together)) {
-      const kept = file.filter(({ id, name }) => fileNameOf(current.get(id)) === name);
+  for (const sameName of Map.groupBy(paragraphs, ({ name }) => name).values())
+    for (const file of splitIntoFiles(sameName)) {
+      const kept = file.filter(({ id, name }) => originFileName(current.get(id)) === name);
       for (const { id, name } of file.filter((one) => !current.has(one.id)))
         if (2 * kept.length >= file.length) outdated.push(id);
         else doubtful.add(name);
@@ -40,7 +40,7 @@ export function compareEarlierNotes(
   return { outdated, doubtful };
 }
 
-function fileNameOf(origin: string | null | undefined): string {
+function originFileName(origin: string | null | undefined): string {
   return /^(.+):\d+$/s.exec(origin ?? '')?.[1] ?? '';
 }
 

@@ -83,7 +83,7 @@ const text =
     return value.isWellFormed() ? null : `"${name}" contains half of a surrogate pair`;
   };
 const anId = is.matching(MEMORY_ID, 'a memory id');
-const aTime = is.rule('a time since 1970, such as "2026-03-01" or "2026-03-01T12:00:00Z"', (value) => timeOf(value) !== null);
+const aTime = is.rule('a time since 1970, such as "2026-03-01" or "2026-03-01T12:00:00Z"', (value) => parseEntryTime(value) !== null);
 export const aTag: OptionRule = text(128);
 export const aScope: OptionRule = is.rule('agent, instance, universal or the full name of a scope', (scope) =>
   memory.LearnIntent.check({ text: 'x', scope }),
@@ -155,7 +155,7 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   if (status === 'verified') warn('a verified memory is imported as reported, because the verification was signed elsewhere');
   if (otherVersions.length > 0) warn('concurrent revisions are imported as separate memories');
   const times = Object.entries({ at, validFrom, validTo }).flatMap(([name, time]) =>
-    time === undefined ? [] : [[name, timeOf(time)]],
+    time === undefined ? [] : [[name, parseEntryTime(time)]],
   );
   const content = {
     ...structuredClone(fields),
@@ -165,23 +165,23 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   const { subject: _subject, relation: _relation, object: _object, ...plain } = content;
   const others = otherVersions.map((other) => ({ ...plain, text: other }));
   return [
-    { id, request: { ...content, key: importKey ?? id ?? keyOf(content) } },
-    ...others.map((other) => ({ id: null, request: { ...other, key: keyOf(other) } })),
+    { id, request: { ...content, key: importKey ?? id ?? deriveImportKey(content) } },
+    ...others.map((other) => ({ id: null, request: { ...other, key: deriveImportKey(other) } })),
   ];
 }
 
 type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo'>>;
 
 /** Returns a hash that is equal for memories with the same content. */
-export function contentKey({ type = 'semantic', text: said, subject, relation, object, validFrom, validTo }: Content): string {
-  return sha256Hex(JSON.stringify([type, said, subject, relation, object, validFrom, validTo])).slice(0, 32);
+export function contentKey({ type = 'semantic', text: entryText, subject, relation, object, validFrom, validTo }: Content): string {
+  return sha256Hex(JSON.stringify([type, entryText, subject, relation, object, validFrom, validTo])).slice(0, 32);
 }
 
 /**
  * Returns the deduplication key of an entry without an id. It includes the time and author, because a conversation log can repeat
  * the same words.
  */
-function keyOf(content: Omit<memory.ImportRequest, 'key'>): string {
+function deriveImportKey(content: Omit<memory.ImportRequest, 'key'>): string {
   const { at, author } = content;
   const key = contentKey(content);
   return at === undefined && author === undefined ? key : sha256Hex(JSON.stringify([key, at, author])).slice(0, 32);
@@ -191,7 +191,7 @@ function keyOf(content: Omit<memory.ImportRequest, 'key'>): string {
  * Converts a stored memory to an export entry, without the fields that have default values. `place` is the scope's name in the
  * export.
  */
-export function entryOf(
+export function toExportEntry(
   record: memory.EngramRecord,
   place: Pick<MemoryEntry, 'scope' | 'instance'>,
   hasRevisions: boolean,
@@ -231,7 +231,7 @@ export function entryOf(
 }
 
 /** Parses a time to milliseconds since 1970, or returns null if it is invalid. A time without an offset is UTC. */
-export function timeOf(value: unknown): number | null {
+export function parseEntryTime(value: unknown): number | null {
   if (typeof value === 'number') return Number.isSafeInteger(value) && value >= 0 ? value : null;
   const [, day, clock = '00:00', zone = 'Z'] = typeof value === 'string' ? (ISO_TIME.exec(value.trim()) ?? []) : [];
   const midnight = Date.parse(day ?? '');

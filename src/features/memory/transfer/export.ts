@@ -1,9 +1,9 @@
 /** Writes memories as JSON Lines or Markdown, page by page. */
 import { existsSync, realpathSync, statSync } from 'node:fs';
-import { checkArgument, checkOptions, InvalidOptionError, is, messageOf, StorageError } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import type { MemoryEntry } from './entries.ts';
-import { exportedItem, formatOfName, type TransferFormat } from './formats.ts';
+import { exportedItem, formatFromExtension, type TransferFormat } from './formats.ts';
 import type { TransferAccess } from './store.ts';
 import { draftBeside } from '../../../runtime/embedded/temporary-files.ts';
 
@@ -40,7 +40,7 @@ export async function exportMemories(
 ): Promise<ExportResult> {
   if (typeof target !== 'function') checkArgument('export', 'path', target, is.path);
   checkOptions<ExportOptions>('export', options, { ...SELECTION, format: is.oneOf('jsonl', 'markdown'), overwrite: is.boolean });
-  const format = options.format ?? (typeof target === 'string' ? formatOfName(target) : null) ?? 'jsonl';
+  const format = options.format ?? (typeof target === 'string' ? formatFromExtension(target) : null) ?? 'jsonl';
   const { scopes, withheld } = await access.exportScopes(agent, options.scopes ?? null);
   let exported = 0;
   async function* texts(): AsyncGenerator<string> {
@@ -90,7 +90,7 @@ async function writeWhole(path: string, texts: AsyncIterable<string>, overwrite:
     await writeAtomic(file, texts, { mode: 0o600, flush: true, temporary: draft.path });
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
-    throw new StorageError(`cannot export to ${path}: ${messageOf(cause).split(',')[0]}`, { cause });
+    throw new StorageError(`cannot export to ${path}: ${errorMessage(cause).split(',')[0]}`, { cause });
   } finally {
     draft.remove();
   }

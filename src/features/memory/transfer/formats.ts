@@ -6,7 +6,7 @@ import type { MemoryEntry } from './entries.ts';
 export type TransferFormat = 'jsonl' | 'markdown';
 
 /** A value read from a file, or a problem or warning about it. `line` starts at 1, and is 0 for the file as a whole. */
-export type Read = { readonly line: number } & (
+export type ReadResult = { readonly line: number } & (
   | { readonly value: unknown }
   | { readonly problem: string }
   | { readonly warning: string }
@@ -14,7 +14,7 @@ export type Read = { readonly line: number } & (
 
 const FIELDS_COMMENT = /^ {2}<!-- skein (\{.*\}) -->\s*$/s;
 
-export function formatOfName(path: string): TransferFormat | null {
+export function formatFromExtension(path: string): TransferFormat | null {
   const extension = extname(path).toLowerCase();
   if (['.jsonl', '.ndjson', '.json'].includes(extension)) return 'jsonl';
   return ['.md', '.markdown', '.mdc', '.mdx'].includes(extension) ? 'markdown' : null;
@@ -27,8 +27,8 @@ export function exportedItem({ text, ...fields }: MemoryEntry): string {
 }
 
 /** Reads the items that `exportedItem` wrote, and blanks their lines. Their text is not parsed as Markdown, so it stays as it is. */
-export function takeExportedItems(lines: string[]): readonly Read[] {
-  const items: Read[] = [];
+export function takeExportedItems(lines: string[]): readonly ReadResult[] {
+  const items: ReadResult[] = [];
   let start = -1;
   for (const [i, line] of lines.entries()) {
     if (line.startsWith('- ') || line === '-') start = i;

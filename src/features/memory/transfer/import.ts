@@ -4,10 +4,10 @@
  */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { checkArgument, checkOptions, is, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
-import { noteKey, sourceOf, sourcesIn } from './note-keys.ts';
+import { noteKey, sourceHash, sourcesIn } from './note-keys.ts';
 import type { Located } from './sources.ts';
 import type { ImportedNote, NotesPage, Stored, TransferAccess } from './store.ts';
 
@@ -83,7 +83,7 @@ export async function importMemories(
     append: is.boolean,
   };
   checkOptions<ImportOptions>('import', options, rules);
-  const paths = pathsOf(source);
+  const paths = sourcePaths(source);
   // Prevent an unhandled error before reading starts; reading reports it.
   if (source instanceof Readable) source.on('error', () => {});
   const { isRereadable } = await import('./sources.ts');
@@ -94,20 +94,20 @@ export async function importMemories(
     return await run.finish(options.append === true || options.format === 'jsonl' ? [] : (paths ?? []).filter(isRereadable));
   } catch (cause) {
     if (cause instanceof MemoryImportError) throw cause;
-    throw new MemoryImportError([`the import was interrupted: ${messageOf(cause)}`], 1, run.imported, { cause });
+    throw new MemoryImportError([`the import was interrupted: ${errorMessage(cause)}`], 1, run.imported, { cause });
   }
 }
 
-function pathsOf(source: ImportSource): readonly string[] | null {
+function sourcePaths(source: ImportSource): readonly string[] | null {
   if (typeof source === 'string') return [source];
   return Array.isArray(source) && source.every((each) => typeof each === 'string') ? source : null;
 }
 
 /** A value with its location. `where` is the location as errors show it, and `root` is the path that the caller gave. */
-type Found = Located & { readonly where: string; readonly root?: string | null };
+type LocatedValue = Located & { readonly where: string; readonly root?: string | null };
 
-async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<Found, void> {
-  const paths = pathsOf(source);
+async function* read(source: ImportSource, format: TransferFormat | undefined): AsyncGenerator<LocatedValue, void> {
+  const paths = sourcePaths(source);
   if (paths === null && !(source instanceof Readable && !source.readableObjectMode)) {
     let line = 0;
     for await (const value of source as AsyncIterable<unknown>) yield { file: null, line: ++line, value, where: `entry ${line}` };
@@ -124,7 +124,7 @@ async function* read(source: ImportSource, format: TransferFormat | undefined): 
   }
 }
 
-async function checkAll(values: AsyncIterable<Found>): Promise<void> {
+async function checkAll(values: AsyncIterable<LocatedValue>): Promise<void> {
   const problems: string[] = [];
   let count = 0;
   for await (const each of values) {
@@ -134,7 +134,7 @@ async function checkAll(values: AsyncIterable<Found>): Promise<void> {
   if (count > 0) throw new MemoryImportError(problems, count, 0);
 }
 
-type Placed = CheckedEntry & { readonly where: string };
+type LocatedEntry = CheckedEntry & { readonly where: string };
 type References = Pick<CheckedEntry['request'], 'links' | 'sources' | 'origin'>;
 
 class Import {
@@ -144,7 +144,7 @@ class Import {
   readonly #agent: string;
   readonly #options: ImportOptions;
   readonly #id = randomUUID();
-  #batch: Placed[] = [];
+  #batch: LocatedEntry[] = [];
   #chars = 0;
   /** Maps the ids in the source to the ids of the stored memories. */
   readonly #ids = new Map<string, string>();
@@ -161,7 +161,7 @@ class Import {
     this.#options = options;
   }
 
-  async add(each: Found): Promise<void> {
+  async add(each: LocatedValue): Promise<void> {
     const { where } = each;
     if ('warning' in each) return this.#warn(where, each.warning);
     const checked = 'value' in each ? checkEntry(each.value, (message) => this.#warn(where, message)) : each.problem;
@@ -174,7 +174,7 @@ class Import {
       const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
       const isParagraph =
         each.isNote === true && id === null && request.scope === undefined && sourcesIn(request.key).length === 0;
-      const key = isParagraph ? noteKey(request.key, this.#sourceOf(each.root!), this.#sourceOf(each.file!)) : request.key;
+      const key = isParagraph ? noteKey(request.key, this.#cachedSourceHash(each.root!), this.#cachedSourceHash(each.file!)) : request.key;
       this.#batch.push({ id, where, request: { ...request, ...placed, key } });
       this.#chars += request.text.length + (request.document?.length ?? 0);
     }
@@ -185,13 +185,13 @@ class Import {
   async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
     const replaced = roots.length === 0 ? 0 : await this.#endRemoved(roots);
-    const here = (id: string): string => this.#ids.get(id) ?? id;
+    const localId = (id: string): string => this.#ids.get(id) ?? id;
     for (let i = 0; i < this.#references.length; i += BATCH_ENTRIES) {
       const batch = this.#references.slice(i, i + BATCH_ENTRIES).map(({ id, where, links = [], sources = [], origin = '' }) => {
-        const original = this.#ids.get(originalOf(origin));
+        const original = this.#ids.get(originalIdInOrigin(origin));
         const references = {
-          links: links.map(({ kind, to }) => ({ kind, to: here(to) })),
-          sources: sources.map(here),
+          links: links.map(({ kind, to }) => ({ kind, to: localId(to) })),
+          sources: sources.map(localId),
           ...(original === undefined ? {} : { origin: original }),
         };
         return { id: null, where, request: { into: id, key: id, text: id, ...references } };
@@ -207,16 +207,16 @@ class Import {
 
   async #endRemoved(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
-    const sources = new Set([...roots.map((root) => this.#sourceOf(root)), ...this.#sources.values()]);
+    const sources = new Set([...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sources.values()]);
     const validTo = Date.now() - 1;
     const [removed, earlier]: [string[], ImportedNote[]] = [[], []];
     /* oxlint-disable no-await-in-loop -- page by page */
     for (let after: string | null = ''; after !== null;) {
       const { notes, next }: NotesPage = await this.#access.importedNotes(this.#agent, scope ?? defaultScope, after);
       for (const note of notes) {
-        const own = sourcesIn(note.key);
-        if (own.length === 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
-        else if (!this.#current.has(note.id) && own.some((source) => sources.has(source))) removed.push(note.id);
+        const noteSources = sourcesIn(note.key);
+        if (noteSources.length === 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
+        else if (!this.#current.has(note.id) && noteSources.some((source) => sources.has(source))) removed.push(note.id);
       }
       after = next;
     }
@@ -237,8 +237,8 @@ class Import {
     return ended.length;
   }
 
-  #sourceOf(path: string): string {
-    if (!this.#sources.has(path)) this.#sources.set(path, sourceOf(path, this.#options.tags ?? []));
+  #cachedSourceHash(path: string): string {
+    if (!this.#sources.has(path)) this.#sources.set(path, sourceHash(path, this.#options.tags ?? []));
     return this.#sources.get(path)!;
   }
 
@@ -258,7 +258,7 @@ class Import {
       this.#current.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
-      if (links.length + sources.length > 0 || originalOf(origin) !== '')
+      if (links.length + sources.length > 0 || originalIdInOrigin(origin) !== '')
         this.#references.push({ id: result.id, where, links, sources, origin });
     }
     this.#throwIfRefused(batch, results);
@@ -268,7 +268,7 @@ class Import {
     return this.#access.importBatch(this.#id, this.#agent, batch);
   }
 
-  #throwIfRefused(batch: readonly Placed[], results: readonly Stored[]): void {
+  #throwIfRefused(batch: readonly LocatedEntry[], results: readonly Stored[]): void {
     const problems = results.flatMap((result, i) => ('refused' in result ? [`${batch[i]!.where}: ${result.refused}`] : []));
     if (problems.length > 0) throw new MemoryImportError(problems.slice(0, LISTED_MAX), problems.length, this.imported);
   }
@@ -282,6 +282,6 @@ class Import {
 }
 
 /** Extracts the original's id from the origin of a copy, or returns an empty string. */
-function originalOf(origin: string): string {
+function originalIdInOrigin(origin: string): string {
   return /(?:^|#)([0-9a-f]{16}\.[0-9a-z]{1,7})$/.exec(origin)?.[1] ?? '';
 }

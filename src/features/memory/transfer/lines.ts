@@ -11,11 +11,11 @@ export class UnreadableText extends Error {
   }
 }
 
-export async function* linesOf(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<string, void> {
+export async function* decodeLines(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<string, void> {
   let decoder: InstanceType<typeof TextDecoder> | null = null;
   let [head, rest, count] = [Buffer.alloc(0), '', 0];
   const decode = (bytes: Uint8Array, stream: boolean): string[] => {
-    decoder ??= new TextDecoder(encodingOf(bytes), { fatal: true });
+    decoder ??= new TextDecoder(detectEncoding(bytes), { fatal: true });
     const notText = (before: string, what = 'is not valid UTF-8 or UTF-16'): UnreadableText =>
       new UnreadableText(count + before.split(/\r\n?|\n/).length, `the text ${what}: save the file as plain UTF-8`);
     let text: string;
@@ -45,7 +45,7 @@ export async function* linesOf(chunks: AsyncIterable<Uint8Array | string>): Asyn
   yield* decode(head, false);
 }
 
-function encodingOf([a, b, c, d]: Uint8Array): string {
+function detectEncoding([a, b, c, d]: Uint8Array): string {
   if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return 'utf-16le';
   return (a === 0xfe && b === 0xff) || (a === 0 && c === 0) ? 'utf-16be' : 'utf-8';
 }

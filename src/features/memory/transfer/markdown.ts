@@ -8,8 +8,8 @@ import { stripVTControlCharacters } from 'node:util';
 import { type Node, Parser } from 'commonmark';
 import { parseDocument } from 'yaml';
 import { memory } from '../../../core/contracts/index.ts';
-import { timeOf } from './entries.ts';
-import { type Read, takeExportedItems } from './formats.ts';
+import { parseEntryTime } from './entries.ts';
+import { type ReadResult, takeExportedItems } from './formats.ts';
 
 const PREFIX_CHARS_MAX = 1000;
 const LEAD_IN_CHARS_MAX = 200;
@@ -39,7 +39,7 @@ interface FrontMatter {
  * Yields a note's entries, and modifies `lines` while doing so. `name` is the file's path relative to the imported folder, or
  * null for a stream.
  */
-export function* readNote(lines: string[], name: string | null): Generator<Read, void> {
+export function* readNote(lines: string[], name: string | null): Generator<ReadResult, void> {
   yield* takeExportedItems(lines);
   // Clean up pasted text. Web pages leave no-break spaces after list markers, which Markdown does not accept. Terminals leave
   // colour codes, which would become part of the next word.
@@ -49,18 +49,18 @@ export function* readNote(lines: string[], name: string | null): Generator<Read,
   for (const warning of front.warnings) yield { line: 1, warning };
   const root = new Parser().parse(lines.join('\n'));
   const stem = name === null ? '' : basename(name, extname(name));
-  const hasTitle = childrenOf(root).some(({ type, level }) => type === 'heading' && level === 1);
+  const hasTitle = childNodes(root).some(({ type, level }) => type === 'heading' && level === 1);
   const title = front.title ?? (hasTitle ? '' : stem);
-  const at = front.at ?? timeOf(stem); // a daily note has its date as the file name
-  const blocks = [...(front.rest === '' ? [] : [{ line: 1, headings: [], text: front.rest }]), ...blocksOf(root, lines)];
+  const at = front.at ?? parseEntryTime(stem); // a daily note has its date as the file name
+  const blocks = [...(front.rest === '' ? [] : [{ line: 1, headings: [], text: front.rest }]), ...splitIntoBlocks(root, lines)];
   const isTagLine = ({ text }: Block): boolean => text.replaceAll(HASHTAG, '').trim() === '';
-  const noteTags = [...front.tags, ...blocks.filter(isTagLine).flatMap(({ text }) => hashtagsOf(text))];
+  const noteTags = [...front.tags, ...blocks.filter(isTagLine).flatMap(({ text }) => extractHashtags(text))];
   for (const block of blocks) {
     if (isTagLine(block)) continue;
     const path = [...new Set([title, ...block.headings])].filter((each) => each !== '' && !GENERIC_TITLE.test(each));
     while (path.join(' > ').length > PREFIX_CHARS_MAX) path.shift();
-    const tags = [...new Set([...noteTags, ...hashtagsOf(block.text)])];
-    for (const part of partsOf(block.text, memory.TEXT_CHARS_MAX - PREFIX_CHARS_MAX - 2)) {
+    const tags = [...new Set([...noteTags, ...extractHashtags(block.text)])];
+    for (const part of splitLongText(block.text, memory.TEXT_CHARS_MAX - PREFIX_CHARS_MAX - 2)) {
       const separator = /^(```|~~~|[|>]|\d+[.)] | {4}|\t)/.test(part) ? ':\n' : ': ';
       const text = path.length === 0 ? part : `${path.join(' > ')}${separator}${part}`;
       yield { line: block.line, value: { text, tags, at, origin: name === null ? null : `${name}:${block.line}` } };
@@ -68,7 +68,7 @@ export function* readNote(lines: string[], name: string | null): Generator<Read,
   }
 }
 
-function blocksOf(root: Node, lines: readonly string[]): readonly Block[] {
+function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[] {
   const blocks: Block[] = [];
   const source = (from: number, to: number): string =>
     lines
@@ -99,7 +99,7 @@ function blocksOf(root: Node, lines: readonly string[]): readonly Block[] {
     outline = outline.filter((each) => each.level < level);
   };
   let end = 0;
-  for (const node of childrenOf(root)) {
+  for (const node of childNodes(root)) {
     const [[from], [to]] = node.sourcepos;
     attach(end + 1, source(end + 1, from - 1)); // keep link definitions, which the syntax tree omits
     end = to;
@@ -112,7 +112,7 @@ function blocksOf(root: Node, lines: readonly string[]): readonly Block[] {
     } else if (node.type === 'thematic_break') paragraph = null;
     else if (node.type === 'list' && node.listType === 'bullet') {
       const leadIn: string = paragraph !== null && isLeadIn(paragraph.text) ? `${blocks.pop()!.text} ` : '';
-      for (const item of childrenOf(node)) {
+      for (const item of childNodes(node)) {
         const [[first], [last]] = item.sourcepos;
         const words = withoutMarker(source(first, last));
         add(first, leadIn + words);
@@ -144,19 +144,19 @@ function withoutMarker(item: string): string {
     .trim();
 }
 
-function childrenOf(parent: Node): readonly Node[] {
+function childNodes(parent: Node): readonly Node[] {
   const children: Node[] = [];
   for (let node = parent.firstChild; node !== null; node = node.next) children.push(node);
   return children;
 }
 
-function hashtagsOf(text: string): readonly string[] {
+function extractHashtags(text: string): readonly string[] {
   const prose = text.replaceAll(/(`+|~~~+).*?(\1|(?!.))|^( {4}|\t)(?!\s*[-*+] )[^\n]*/gms, '');
   return [...prose.matchAll(HASHTAG)].map(([, tag]) => tag!).filter((tag) => tag.length <= TAG_CHARS_MAX);
 }
 
 /** Splits a long text at a line end or a space where there is one. */
-function partsOf(text: string, max: number): readonly string[] {
+function splitLongText(text: string, max: number): readonly string[] {
   const parts: string[] = [];
   let rest = text;
   while (rest.length > max) {
@@ -177,7 +177,7 @@ function takeFrontMatter(lines: string[]): FrontMatter {
   // Without a closing line and a leading YAML key, the dashes are horizontal rules.
   if (end === -1 || !/^(\s*#.*\n)*\s*["']?[\p{L}_][\p{L}\p{N}_ -]{0,40}["']?\s*:/u.test(yaml)) return none;
   lines.fill('', start, end + 1);
-  const properties = propertiesOf(yaml);
+  const properties = parseFrontMatter(yaml);
   if (properties === null)
     return { ...none, rest: yaml.trim(), warnings: ['the front matter is not valid YAML and is imported as text'] };
   const front = { title: null as string | null, tags: [] as string[], at: null as number | null };
@@ -185,7 +185,7 @@ function takeFrontMatter(lines: string[]): FrontMatter {
   for (const [name, value] of Object.entries(properties)) {
     const key = name.toLowerCase();
     const texts = [value].flat().flatMap((each) => (typeof each === 'string' ? each.trim() || [] : (JSON.stringify(each) ?? [])));
-    const time = (key === 'date' || key === 'created') && front.at === null ? timeOf(value) : null;
+    const time = (key === 'date' || key === 'created') && front.at === null ? parseEntryTime(value) : null;
     if (time !== null) front.at = time;
     else if (key === 'title' && typeof value === 'string' && value.length <= PREFIX_CHARS_MAX) front.title = texts[0] ?? null;
     else if (key === 'tags' || key === 'tag') {
@@ -200,7 +200,7 @@ function takeFrontMatter(lines: string[]): FrontMatter {
  * Parses front matter, or returns null if it is invalid. Every scalar is read as a string, so that `version: 1.10` stays as it
  * was written.
  */
-function propertiesOf(yaml: string): Readonly<Record<string, unknown>> | null {
+function parseFrontMatter(yaml: string): Readonly<Record<string, unknown>> | null {
   try {
     const document = parseDocument(yaml, { schema: 'failsafe', logLevel: 'silent' });
     const value: unknown = document.errors.length === 0 ? JSON.parse(JSON.stringify(document.toJS())) : null;

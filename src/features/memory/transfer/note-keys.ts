@@ -11,7 +11,7 @@ const SOURCES = /@([0-9a-f]{16})@([0-9a-f]{16})$/;
  * Hashes a path with the import's tags. The same path with other tags is a different source, so that one file can be reused for
  * several subjects.
  */
-export function sourceOf(path: string, tags: readonly string[]): string {
+export function sourceHash(path: string, tags: readonly string[]): string {
   return sha256Hex(JSON.stringify([realpathSync(path), tags.toSorted()])).slice(0, 16);
 }
 

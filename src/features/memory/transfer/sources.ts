@@ -1,12 +1,12 @@
 /** Reads the entries of files, folders and streams for a memory import, one file at a time. */
 import { createReadStream, existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, extname, join, relative } from 'node:path';
-import { messageOf } from '../../../core/kernel/index.ts';
-import { formatOfName, type Read, type TransferFormat } from './formats.ts';
-import { linesOf, UnreadableText } from './lines.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { formatFromExtension, type ReadResult, type TransferFormat } from './formats.ts';
+import { decodeLines, UnreadableText } from './lines.ts';
 
 /** A value that was read, with its file. `file` is null for a stream. */
-export type Located = Read & { readonly file: string | null; readonly isNote?: boolean };
+export type Located = ReadResult & { readonly file: string | null; readonly isNote?: boolean };
 
 /** Whether the path can be read twice. A pipe cannot. */
 export function isRereadable(path: string): boolean {
@@ -18,7 +18,7 @@ export async function* readPath(path: string, format: TransferFormat | undefined
   const whole = { file: path, line: 0 };
   if (!existsSync(path)) return yield { ...whole, problem: 'there is no such file or folder' };
   if (!statSync(path).isDirectory()) {
-    const chosen = format ?? formatOfName(path);
+    const chosen = format ?? formatFromExtension(path);
     if (chosen === null && !['', '.txt'].includes(extname(path).toLowerCase()))
       return yield { ...whole, problem: 'the extension is not .jsonl or .md: if the file has one of these formats, name it' };
     return yield* readStream(createReadStream(path), chosen, path, isRereadable(path) ? basename(path) : null);
@@ -27,7 +27,7 @@ export async function* readPath(path: string, format: TransferFormat | undefined
   let [files, others] = [0, 0];
   for (const found of filesIn(path, new Set())) {
     if (typeof found !== 'string') yield found;
-    else if (formatOfName(found) !== wanted || /\.(excalidraw\.md|json)$/i.test(found)) others += 1;
+    else if (formatFromExtension(found) !== wanted || /\.(excalidraw\.md|json)$/i.test(found)) others += 1;
     else {
       files += 1;
       yield* readStream(createReadStream(found), wanted, found, relative(path, found));
@@ -51,30 +51,30 @@ export async function* readStream(
   const note: string[] = [];
   let [format, line, isFirst] = [given, 0, true];
   try {
-    for await (const text of linesOf(chunks)) {
+    for await (const text of decodeLines(chunks)) {
       line += 1;
       const trimmed = text.trim();
       if (trimmed !== '') format ??= /^(\{|\[\s*(\{|$))/.test(trimmed) ? 'jsonl' : 'markdown';
       if (format !== 'jsonl') note.push(text);
       else if (isFirst && /^(\[|\{$)/.test(trimmed))
         return yield { file, line, problem: "expected one JSON object on each line; convert a JSON array with: jq -c '.[]'" };
-      else if (trimmed !== '') yield { file, line, ...parsed(trimmed) };
+      else if (trimmed !== '') yield { file, line, ...parseJsonLine(trimmed) };
       isFirst &&= trimmed === '';
     }
   } catch (error) {
     if (error instanceof UnreadableText) return yield { file, line: error.line, problem: error.message };
-    return yield { file, line: 0, problem: `it cannot be read: ${messageOf(error)}` };
+    return yield { file, line: 0, problem: `it cannot be read: ${errorMessage(error)}` };
   }
   if (format !== 'markdown') return;
   const { readNote } = await import('./markdown.ts');
   for (const read of readNote(note, name)) yield { file, isNote: name !== null, ...read };
 }
 
-function parsed(line: string): { readonly value: unknown } | { readonly problem: string } {
+function parseJsonLine(line: string): { readonly value: unknown } | { readonly problem: string } {
   try {
     return { value: JSON.parse(line) };
   } catch (error) {
-    return { problem: `the line is not valid JSON: ${messageOf(error).replace(/ \(line 1 column \d+\)$/, '')}` };
+    return { problem: `the line is not valid JSON: ${errorMessage(error).replace(/ \(line 1 column \d+\)$/, '')}` };
   }
 }
 
@@ -88,7 +88,7 @@ function* filesIn(folder: string, visited: Set<string>): Generator<string | Loca
     visited.add(realpathSync(folder));
     names = readdirSync(folder).toSorted();
   } catch (error) {
-    return yield { file: folder, line: 0, problem: `it cannot be read: ${messageOf(error)}` };
+    return yield { file: folder, line: 0, problem: `it cannot be read: ${errorMessage(error)}` };
   }
   for (const name of names) {
     const path = join(folder, name);

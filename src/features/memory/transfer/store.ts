@@ -6,10 +6,10 @@ import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, ClosedError, is } from '../../../core/kernel/index.ts';
 import { eachRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { ALONE, isHashedInstance, mayRead, REPLACES, type ScopeSettings, speakerOf, wholeName, wholeOf } from '../core/index.ts';
+import { DEFAULT_SCOPE_SETTINGS, isHashedInstance, mayRead, REPLACES, type ScopeSettings, parseRequester, resolveScopeName, baseScopeName } from '../core/index.ts';
 import { MemoryRefused } from '../errors.ts';
 import type { MemoryRecords } from '../records.ts';
-import { type CheckedEntry, contentKey, entryOf, type MemoryEntry } from './entries.ts';
+import { type CheckedEntry, contentKey, toExportEntry, type MemoryEntry } from './entries.ts';
 import { duplicateKey } from './note-keys.ts';
 
 const PAGE_RECORDS = 256;
@@ -80,10 +80,10 @@ export class TransferStore {
         if (!this.#imports.has(importId)) await this.#index(importId);
         return await this.#store(agent, entries);
       } catch (error) {
-        this.#forget(); // some entries may be stored without being indexed
+        this.#dropIndex(); // some entries may be stored without being indexed
         throw error;
       } finally {
-        this.#expiry = setTimeout(() => this.#forget(), KEYS_KEPT_MS).unref();
+        this.#expiry = setTimeout(() => this.#dropIndex(), KEYS_KEPT_MS).unref();
       }
     });
     this.#queue = batch.catch(() => {});
@@ -94,11 +94,11 @@ export class TransferStore {
   async importedNotes(agent: string, scope: string, after: string): Promise<NotesPage> {
     for (const [name, value] of Object.entries({ agent, scope, after })) checkArgument('importedNotes', name, value, is.string);
     this.#checkOpen();
-    const name = wholeName(scope, speakerOf(agent, undefined, NO_OPERATORS));
+    const name = resolveScopeName(scope, parseRequester(agent, undefined, NO_OPERATORS));
     const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === '' ? {} : { after }) });
     const notes = page.flatMap(({ value }) => {
       const { id, author, scope: holder, imported, validTo, origin, tags, changed } = value as unknown as memory.EngramRecord;
-      return imported !== undefined && validTo === null && author === agent && wholeOf(holder) === name
+      return imported !== undefined && validTo === null && author === agent && baseScopeName(holder) === name
         ? { id, key: imported.key, origin, tags, changed }
         : [];
     });
@@ -108,18 +108,18 @@ export class TransferStore {
   /** The scopes that `agent` exports: those that it names, or else the ones that it may read and that may leave this host. */
   async exportScopes(agent: string, named: readonly string[] | null): Promise<ExportScopes> {
     await this.#client.settled();
-    const speaker = speakerOf(agent, undefined, NO_OPERATORS);
-    const all = [...new Set((await this.#client.scopes()).map(wholeOf))].filter((name) => !name.startsWith('control/'));
+    const requester = parseRequester(agent, undefined, NO_OPERATORS);
+    const all = [...new Set((await this.#client.scopes()).map(baseScopeName))].filter((name) => !name.startsWith('control/'));
     const wanted = named?.flatMap((name) => {
-      const found = all.filter((each) => each === wholeName(name, speaker) || each.startsWith(`collective/${name}~`));
+      const found = all.filter((each) => each === resolveScopeName(name, requester) || each.startsWith(`collective/${name}~`));
       if (found.length > 0 || ['agent', 'instance', 'universal'].includes(name)) return found;
       throw new MemoryRefused('not-found', `there is no scope ${name} here; the scopes are ${all.join(', ') || 'none'}`);
     });
-    const reasonOf = async (scope: string): Promise<string | null> => {
-      const settings = { ...ALONE, ...(this.#records.get('scope', scope) as Partial<ScopeSettings> | null) };
+    const withholdingReason = async (scope: string): Promise<string | null> => {
+      const settings = { ...DEFAULT_SCOPE_SETTINGS, ...(this.#records.get('scope', scope) as Partial<ScopeSettings> | null) };
       if (wanted === undefined) {
         const instance = scope.slice(scope.lastIndexOf('/') + 1);
-        if (!mayRead({ ...speaker, instance }, scope, settings)) return 'private to other agents';
+        if (!mayRead({ ...requester, instance }, scope, settings)) return 'private to other agents';
         if (settings.sealed) return 'end-to-end encrypted';
         if (settings.region !== null) return `restricted to region ${settings.region}`;
       }
@@ -135,7 +135,7 @@ export class TransferStore {
     const [scopes, withheld]: [string[], ExportScopes['withheld'][number][]] = [[], []];
     for (const scope of wanted ?? all) {
       // oxlint-disable-next-line no-await-in-loop -- the memory limits concurrent searches
-      const reason = await reasonOf(scope);
+      const reason = await withholdingReason(scope);
       if (reason === null) scopes.push(scope);
       else withheld.push({ scope, reason });
     }
@@ -149,17 +149,17 @@ export class TransferStore {
     after: string | null,
   ): Promise<{ readonly entries: readonly MemoryEntry[]; readonly next: string | null }> {
     this.#checkOpen();
-    const { path } = speakerOf(agent, undefined, NO_OPERATORS);
+    const { path } = parseRequester(agent, undefined, NO_OPERATORS);
     const page = this.#records.scan(memory.ENGRAM_TABLE, { limit: PAGE_RECORDS, ...(after === null ? {} : { after }) });
     const entries: MemoryEntry[] = [];
     let [chars, revised]: [number, ReadonlySet<string> | null] = [0, null];
     for (const { key, value } of page) {
       const record = value as unknown as memory.EngramRecord;
-      if (!scopes.includes(wholeOf(record.scope)) || !isExported(record)) continue;
+      if (!scopes.includes(baseScopeName(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
       const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
       const links = record.links.filter(({ kind }) => kind !== REPLACES); // such a link has meaning only in this consensus group
-      const entry = entryOf({ ...record, links }, placeOf(wholeOf(record.scope), path), hasRevisions);
+      const entry = toExportEntry({ ...record, links }, exportedScopeName(baseScopeName(record.scope), path), hasRevisions);
       entries.push(entry);
       chars += JSON.stringify(entry).length;
       if (chars > PAGE_CHARS) return { entries, next: key };
@@ -169,14 +169,14 @@ export class TransferStore {
 
   close(): void {
     this.#isClosed = true;
-    this.#forget();
+    this.#dropIndex();
   }
 
   async #index(importId: string): Promise<void> {
     await this.#client.settled();
     this.#known.clear();
     for (const record of this.#records.engrams()) {
-      const scope = wholeOf(record.scope);
+      const scope = baseScopeName(record.scope);
       this.#known.set(`${scope} ${contentKey(record)}`, record.id);
       if (record.imported !== undefined)
         this.#known.set(`${scope} ${duplicateKey(record.imported.key, record.validTo)}`, record.id);
@@ -189,14 +189,14 @@ export class TransferStore {
     const stored = entries.map(async ({ id, request }): Promise<Stored> => {
       if (request.into !== undefined && request.validTo != null) return this.#end(agent, request.into, request.validTo);
       if (request.into !== undefined) return this.#link(agent, request.into, request);
-      const scope = wholeName(request.scope ?? 'agent', speakerOf(agent, request.instance, NO_OPERATORS));
+      const scope = resolveScopeName(request.scope ?? 'agent', parseRequester(agent, request.instance, NO_OPERATORS));
       const own = duplicateKey(request.key, request.validTo);
       const known = this.#find(scope, [own, ...(id === null ? [] : [id])]);
       if (known !== null) return { id: known.id, state: contentKey(known) === contentKey(request) ? 'known' : 'differs' };
       const key = `${scope} ${own}`;
-      const twin = pending.get(key);
-      if (twin !== undefined) return twin.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
-      const creating = this.#say(agent, request);
+      const duplicate = pending.get(key);
+      if (duplicate !== undefined) return duplicate.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
+      const creating = this.#sendImport(agent, request);
       pending.set(key, creating);
       const created = await creating;
       if ('id' in created) this.#known.set(key, created.id);
@@ -213,7 +213,7 @@ export class TransferStore {
       // memory.
       const id = this.#known.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
       const record = id === null ? null : this.#records.engram(id);
-      if (record !== null && wholeOf(record.scope) === scope) return record;
+      if (record !== null && baseScopeName(record.scope) === scope) return record;
     }
     return null;
   }
@@ -230,7 +230,7 @@ export class TransferStore {
       ...(full === undefined || full === record.origin ? {} : { origin: full }),
     };
     if (missing.links.length + missing.sources.length === 0 && missing.origin === undefined) return { id, state: 'known' };
-    return this.#say(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
+    return this.#sendImport(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
   }
 
   /** Ends the validity of a paragraph that its note no longer has. */
@@ -240,7 +240,7 @@ export class TransferStore {
     return answer.ok ? { id, state: 'known' } : { refused: answer.message };
   }
 
-  async #say(agent: string, request: memory.ImportRequest): Promise<Stored> {
+  async #sendImport(agent: string, request: memory.ImportRequest): Promise<Stored> {
     const answer = await this.#client.say(memory.ImportIntent, request, agent);
     return answer.ok ? { id: answer.id!, state: 'new' } : { refused: answer.message };
   }
@@ -258,7 +258,7 @@ export class TransferStore {
     return ids;
   }
 
-  #forget(): void {
+  #dropIndex(): void {
     clearTimeout(this.#expiry);
     this.#known.clear();
     this.#imports.clear();
@@ -277,7 +277,7 @@ function isExported({ type, relation }: memory.EngramRecord): boolean {
 /**
  * Returns a scope's name in the export. The exporter's own scopes get their short names, so that another user can import them.
  */
-function placeOf(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
+function exportedScopeName(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
   if (scope === `agent/${path}`) return { scope: 'agent' };
   if (!scope.startsWith(`instance/${path}/`)) return { scope };
   const instance = scope.slice(`instance/${path}/`.length);

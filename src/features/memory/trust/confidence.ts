@@ -5,12 +5,12 @@
 /**
  * Returns a statement's authority, which caps its confidence: the minimum of the author's own limit and its sources' authorities.
  */
-export function authorityOf(own: number, sources: readonly number[]): number {
+export function cappedAuthority(own: number, sources: readonly number[]): number {
   return Math.min(own, ...sources);
 }
 
 /** One author's assertion of a statement. */
-export interface Word {
+export interface Assertion {
   readonly author: string;
   /** The confidence that the author stated. */
   readonly confidence: number;
@@ -23,13 +23,13 @@ export interface Word {
  * Combines several assertions of the same statement by noisy-OR: 1 minus the product of (1 - confidence x trust) over the
  * authors. Each author counts once, with its strongest assertion, and confidence is capped by authority.
  */
-export function effectiveConfidence(words: readonly Word[]): number {
+export function effectiveConfidence(assertions: readonly Assertion[]): number {
   const byAuthor = new Map<string, number>();
-  for (const { author, confidence, authority, trust } of words) {
-    const worth = (Math.min(confidence, authority) * trust) / 1_000_000;
-    byAuthor.set(author, Math.max(worth, byAuthor.get(author) ?? 0));
+  for (const { author, confidence, authority, trust } of assertions) {
+    const probability = (Math.min(confidence, authority) * trust) / 1_000_000;
+    byAuthor.set(author, Math.max(probability, byAuthor.get(author) ?? 0));
   }
   let doubt = 1;
-  for (const [, worth] of [...byAuthor].toSorted(([a], [b]) => (a < b ? -1 : 1))) doubt *= 1 - worth;
+  for (const [, probability] of [...byAuthor].toSorted(([a], [b]) => (a < b ? -1 : 1))) doubt *= 1 - probability;
   return Math.round((1 - doubt) * 1000);
 }

@@ -29,28 +29,28 @@ export function eigenTrust(
   roundsMax = 1000,
 ): Float64Array {
   assert(restart > 0 && restart <= 1, `invalid restart probability ${restart}: it must be a share above 0`);
-  let before = 0;
-  for (let i = 0; i < peers; i++) before += pretrust[i]!;
-  assert(before > 0, 'at least one agent must be pre-trusted, or a colluding group could gain all the trust');
-  const start = Float64Array.from({ length: peers }, (_, i) => pretrust[i]! / before);
-  const given = new Float64Array(peers);
+  let totalPretrust = 0;
+  for (let i = 0; i < peers; i++) totalPretrust += pretrust[i]!;
+  assert(totalPretrust > 0, 'at least one agent must be pre-trusted, or a colluding group could gain all the trust');
+  const start = Float64Array.from({ length: peers }, (_, i) => pretrust[i]! / totalPretrust);
+  const totalGiven = new Float64Array(peers);
   const counts = (k: number): boolean => from[k] !== to[k] && value[k]! > 0;
-  for (let k = 0; k < from.length; k++) if (counts(k)) given[from[k]!]! += value[k]!;
+  for (let k = 0; k < from.length; k++) if (counts(k)) totalGiven[from[k]!]! += value[k]!;
   let scores = start;
   for (let round = 0; round < roundsMax; round++) {
     const next = new Float64Array(peers);
-    let silent = 0; // the score of peers without opinions, which is redistributed by pre-trust
-    for (let i = 0; i < peers; i++) if (given[i] === 0) silent += scores[i]!;
+    let danglingScore = 0; // the score of peers without opinions, which is redistributed by pre-trust
+    for (let i = 0; i < peers; i++) if (totalGiven[i] === 0) danglingScore += scores[i]!;
     for (let k = 0; k < from.length; k++) {
-      if (counts(k)) next[to[k]!]! += (scores[from[k]!]! * value[k]!) / given[from[k]!]!;
+      if (counts(k)) next[to[k]!]! += (scores[from[k]!]! * value[k]!) / totalGiven[from[k]!]!;
     }
-    let moved = 0;
+    let delta = 0;
     for (let i = 0; i < peers; i++) {
-      next[i] = (1 - restart) * (next[i]! + silent * start[i]!) + restart * start[i]!;
-      moved += Math.abs(next[i]! - scores[i]!);
+      next[i] = (1 - restart) * (next[i]! + danglingScore * start[i]!) + restart * start[i]!;
+      delta += Math.abs(next[i]! - scores[i]!);
     }
     scores = next;
-    if (moved < epsilon) break;
+    if (delta < epsilon) break;
   }
   return scores;
 }

@@ -39,11 +39,11 @@ interface Counter {
  */
 export class Reputation {
   /** Verdicts by id, grouped by rater, author and claim. */
-  readonly #words: LargeMap<string, Map<string, Evidence>> = new LargeMap();
-  /** By verdict id, its group's key in `#words` and its arrival number. */
+  readonly #verdicts: LargeMap<string, Map<string, Evidence>> = new LargeMap();
+  /** By verdict id, its group's key in `#verdicts` and its arrival number. */
   readonly #claims: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
   /** Verdict ids by arrival number, starting at `#oldest`. */
-  readonly #came: LargeMap<number, string> = new LargeMap();
+  readonly #idsByArrival: LargeMap<number, string> = new LargeMap();
   #oldest = 0;
   #next = 0;
   /** Counters by bucket length, then author, then bucket and scope. */
@@ -54,19 +54,19 @@ export class Reputation {
     if (evidence.rater === evidence.author) return;
     const claim = [evidence.rater, evidence.author, evidence.claim].join('\n');
     this.#claims.set(id, { claim, turn: this.#next });
-    this.#came.set(this.#next++, id);
-    this.#change(claim, (words) => words.set(id, evidence));
+    this.#idsByArrival.set(this.#next++, id);
+    this.#change(claim, (verdicts) => verdicts.set(id, evidence));
     if (this.#claims.size <= VERDICTS_MAX) return;
-    while (!this.#came.has(this.#oldest)) this.#oldest += 1;
-    this.delete(this.#came.get(this.#oldest)!);
+    while (!this.#idsByArrival.has(this.#oldest)) this.#oldest += 1;
+    this.delete(this.#idsByArrival.get(this.#oldest)!);
   }
 
   delete(id: string): boolean {
     const known = this.#claims.get(id);
     if (known === undefined) return false;
     this.#claims.delete(id);
-    this.#came.delete(known.turn);
-    this.#change(known.claim, (words) => words.delete(id));
+    this.#idsByArrival.delete(known.turn);
+    this.#change(known.claim, (verdicts) => verdicts.delete(id));
     return true;
   }
 
@@ -80,25 +80,25 @@ export class Reputation {
     readable: (scope: string) => boolean = () => true,
   ): ReadonlyMap<string, number> {
     const scores = new Map<string, number>();
-    const today = Math.floor(now / bucket);
-    for (const [author, buckets] of this.#countersOf(bucket)) {
-      const counted = [...buckets.values()].filter(({ at, scope }) => at <= today && readable(scope));
+    const currentBucket = Math.floor(now / bucket);
+    for (const [author, buckets] of this.#countersFor(bucket)) {
+      const counted = [...buckets.values()].filter(({ at, scope }) => at <= currentBucket && readable(scope));
       if (counted.length === 0) continue;
       let score = initial;
       for (const { at, holds, fails } of counted.toSorted((a, b) => b.at - a.at || (a.scope < b.scope ? -1 : 1))) {
-        score += power(decay / 1000, today - at) * (holds * boost - fails * penalty);
+        score += power(decay / 1000, currentBucket - at) * (holds * boost - fails * penalty);
       }
       scores.set(author, Math.round(Math.min(1000, Math.max(0, score))));
     }
     return scores;
   }
 
-  #change(claim: string, change: (words: Map<string, Evidence>) => void): void {
-    const words = this.#words.get(claim) ?? new Map<string, Evidence>();
+  #change(claim: string, change: (verdicts: Map<string, Evidence>) => void): void {
+    const words = this.#verdicts.get(claim) ?? new Map<string, Evidence>();
     const before = latest(words.values());
     change(words);
-    if (words.size === 0) this.#words.delete(claim);
-    else this.#words.set(claim, words);
+    if (words.size === 0) this.#verdicts.delete(claim);
+    else this.#verdicts.set(claim, words);
     const after = latest(words.values());
     for (const [bucket, counters] of this.#counters) {
       if (before !== null) count(counters, bucket, before, -1);
@@ -107,20 +107,20 @@ export class Reputation {
   }
 
   /** Returns the counters for a bucket length. The first call builds them in O(evidence) time. */
-  #countersOf(bucket: Millis): ReadonlyMap<string, ReadonlyMap<string, Counter>> {
+  #countersFor(bucket: Millis): ReadonlyMap<string, ReadonlyMap<string, Counter>> {
     const known = this.#counters.get(bucket);
     if (known !== undefined) return known;
     if (this.#counters.size >= BUCKETS_MAX) this.#counters.clear();
     const counters = new Map<string, Map<string, Counter>>();
-    for (const claim of this.#words.keys()) count(counters, bucket, latest(this.#words.get(claim)!.values())!, 1);
+    for (const claim of this.#verdicts.keys()) count(counters, bucket, latest(this.#verdicts.get(claim)!.values())!, 1);
     this.#counters.set(bucket, counters);
     return counters;
   }
 }
 
-function latest(words: Iterable<Evidence>): Evidence | null {
+function latest(verdicts: Iterable<Evidence>): Evidence | null {
   let last: Evidence | null = null;
-  for (const each of words) {
+  for (const each of verdicts) {
     // On a tie, the negative verdict wins, so that every replica picks the same.
     if (last === null || each.at > last.at || (each.at === last.at && !each.holds)) last = each;
   }

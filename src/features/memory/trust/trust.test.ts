@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../core/kernel/index.ts';
 import {
-  authorityOf,
+  cappedAuthority,
   DEFAULT_TRUST,
   effectiveConfidence,
   eigenTrust,
@@ -134,7 +134,7 @@ describe('what a word is worth', () => {
   const word = { author: 'ann', confidence: 800, authority: 1000, trust: 500 };
 
   it('is limited by the weakest source, however sure its author is', () => {
-    expect(authorityOf(1000, [900, 200])).toBe(200);
+    expect(cappedAuthority(1000, [900, 200])).toBe(200);
     expect(effectiveConfidence([{ ...word, authority: 200 }])).toBe(100);
   });
 

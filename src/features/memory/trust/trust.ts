@@ -41,15 +41,15 @@ const NAMED_MAX = 1024; // authors per table, which is sent with every search
 export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonly<Record<string, number>> {
   switch (rules.model) {
     case 'uniform':
-      return tableOf([], rules.trust, basis);
+      return buildTable([], rules.trust, basis);
     case 'per-agent':
-      return tableOf(Object.entries(rules.agents), rules.otherwise, basis);
+      return buildTable(Object.entries(rules.agents), rules.otherwise, basis);
     case 'reputation':
-      return tableOf([...basis.evidence.scores(rules, basis.now, basis.readable)], rules.initial, basis);
+      return buildTable([...basis.evidence.scores(rules, basis.now, basis.readable)], rules.initial, basis);
     case 'transitive':
-      return tableOf([...transitiveTrust(basis.viewer, basis.vouches, rules)], 0, basis);
+      return buildTable([...transitiveTrust(basis.viewer, basis.vouches, rules)], 0, basis);
     case 'eigen-trust':
-      return tableOf(sharesOf(basis.vouches, rules.pretrusted), 0, basis);
+      return buildTable(eigenTrustScores(basis.vouches, rules.pretrusted), 0, basis);
   }
 }
 
@@ -57,30 +57,30 @@ export function trustTable(rules: memory.TrustRules, basis: TrustBasis): Readonl
  * Returns the EigenTrust scores, in thousandths of the highest. A loose tolerance keeps this fast, at an error of a few
  * thousandths.
  */
-function sharesOf(vouches: readonly Vouch[], pretrusted: readonly string[]): readonly (readonly [string, number])[] {
+function eigenTrustScores(vouches: readonly Vouch[], pretrusted: readonly string[]): readonly (readonly [string, number])[] {
   const names = [...new Set([...pretrusted, ...vouches.flatMap(({ from, to }) => [from, to])])];
-  const places = new Map(names.map((name, i) => [name, i]));
-  const first = new Set(pretrusted).size;
+  const indexes = new Map(names.map((name, i) => [name, i]));
+  const pretrustedCount = new Set(pretrusted).size;
   const graph = {
     peers: names.length,
-    from: vouches.map(({ from }) => places.get(from)!),
-    to: vouches.map(({ to }) => places.get(to)!),
+    from: vouches.map(({ from }) => indexes.get(from)!),
+    to: vouches.map(({ to }) => indexes.get(to)!),
     value: vouches.map(({ trust }) => trust),
-    pretrust: names.map((_, i) => (i < first ? 1 : 0)),
+    pretrust: names.map((_, i) => (i < pretrustedCount ? 1 : 0)),
   };
   const shares = eigenTrust(graph, 0.2, 1e-5);
   const most = shares.reduce((a, b) => Math.max(a, b));
   return names.map((name, i) => [name, Math.round((shares[i]! / most) * 1000)]);
 }
 
-function tableOf(
+function buildTable(
   scores: readonly (readonly [string, number])[],
-  others: number,
+  defaultTrust: number,
   { viewer }: TrustBasis,
 ): Readonly<Record<string, number>> {
-  const rank = (trust: number): number => (trust < others ? trust : 2000 - trust);
+  const rank = (trust: number): number => (trust < defaultTrust ? trust : 2000 - trust);
   const named = scores.length <= NAMED_MAX ? scores : scores.toSorted(([, a], [, b]) => rank(a) - rank(b)).slice(0, NAMED_MAX);
-  const table: Record<string, number> = { '*': others };
+  const table: Record<string, number> = { '*': defaultTrust };
   for (const [author, trust] of named) table[author] = trust;
   table[viewer] = 1000;
   return table;

@@ -6,10 +6,10 @@ import type { mesh } from '../../../core/contracts/index.ts';
 import { CLASSES } from '../core/index.ts';
 import { usualMs } from '../io/index.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { count, many, refused, toldAgainLines } from '../format.ts';
+import { count, pluralize, refused, replayLines } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import { skillsWith } from '../live/start.ts';
-import type { Line, DeskRequest, DeskAnswer } from './types.ts';
+import type { Line, MeshCommandRequest, MeshCommandReply } from './types.ts';
 import { unknownTarget, countLost } from './replies.ts';
 
 /** Enough rounds for an agent's own measurements to outweigh the defaults of its class. */
@@ -25,7 +25,7 @@ export class AdminCommands {
     this.#mesh = live;
   }
 
-  async heal(target: string, plan: boolean): Promise<DeskAnswer> {
+  async heal(target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return unknownTarget(target);
     const lost = countLost(this.#mesh, agents);
@@ -36,14 +36,14 @@ export class AdminCommands {
       return {
         ok: true,
         says: [
-          { text: `nothing to heal in ${nameOf(target)}: no agent is offline and no circuit breaker is open`, tone: 'strong' },
+          { text: `nothing to heal in ${describeTarget(target)}: no agent is offline and no circuit breaker is open`, tone: 'strong' },
         ],
         data: { restarted: 0, left: 0 },
       };
     }
-    const again = reload > 0 ? `, reload ${many(reload, 'quarantined agent')}` : '';
-    const would = `heal ${target} would restart ${many(lost, 'agent')} and replay past broadcasts to them${again}${breakers > 0 ? `, and close ${many(breakers, 'open circuit breaker')}` : ''}; nothing else changes`;
-    if (plan) return { ok: true, says: [{ text: would }], data: { target, lost, reload, breakers } };
+    const reloadText = reload > 0 ? `, reload ${pluralize(reload, 'quarantined agent')}` : '';
+    const planText = `heal ${target} would restart ${pluralize(lost, 'agent')} and replay past broadcasts to them${reloadText}${breakers > 0 ? `, and close ${pluralize(breakers, 'open circuit breaker')}` : ''}; nothing else changes`;
+    if (plan) return { ok: true, says: [{ text: planText }], data: { target, lost, reload, breakers } };
     const began = performance.now();
     const done = (await this.#mesh.operate({ action: 'heal', target })) as Awaited<ReturnType<LiveMesh['ills']>>;
     let [gone, loading] = [lost, done.reload];
@@ -59,60 +59,60 @@ export class AdminCommands {
     const tookMs = performance.now() - began;
     const left = gone + loading;
     const says: Line[] = [
-      { text: `${many(lost - gone, 'agent')} restarted` },
-      ...toldAgainLines(this.#mesh),
+      { text: `${pluralize(lost - gone, 'agent')} restarted` },
+      ...replayLines(this.#mesh),
       ...(done.reload + done.breakers === 0
         ? []
         : [
             {
-              text: `${many(done.reload - loading, 'agent')} reloaded, ${many(done.breakers, 'circuit breaker')} reset`,
+              text: `${pluralize(done.reload - loading, 'agent')} reloaded, ${pluralize(done.breakers, 'circuit breaker')} reset`,
               tone: 'dim',
             } as const,
           ]),
       left === 0
-        ? { text: `${nameOf(target)} restored in ${formatDuration(tookMs)}`, tone: 'strong' }
+        ? { text: `${describeTarget(target)} restored in ${formatDuration(tookMs)}`, tone: 'strong' }
         : {
-            text: `${many(gone, 'agent')} still offline and ${count(loading)} quarantined after ${formatDuration(tookMs)}; the mesh keeps retrying`,
+            text: `${pluralize(gone, 'agent')} still offline and ${count(loading)} quarantined after ${formatDuration(tookMs)}; the mesh keeps retrying`,
             tone: 'alarm',
           },
     ];
     return { ok: left === 0, says, data: { ...done, target, restarted: lost - gone, left, tookMs: Math.round(tookMs) } };
   }
 
-  async freeze(verb: 'freeze' | 'thaw', target: string, plan: boolean): Promise<DeskAnswer> {
+  async freeze(command: 'freeze' | 'thaw', target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return unknownTarget(target);
-    if (verb === 'freeze' && /^(class|host)\//.test(target))
+    if (command === 'freeze' && /^(class|host)\//.test(target))
       return refused(`cannot freeze ${target}: pass mesh, sector/N, cluster/N or agent/N`, 'skein help mesh');
     const { underWay, frozen } = await this.#mesh.status();
-    const would =
-      verb === 'freeze'
-        ? `freeze ${target}: ${many(agents.length, 'agent')} get no new work; ${many(underWay.length, 'operation')} in progress will finish, and state is kept`
-        : `thaw ${target}: ${many(agents.length, 'agent')} can take new work`;
-    const held = verb === 'thaw' ? this.#mesh.heldBy(target) : null;
+    const planText =
+      command === 'freeze'
+        ? `freeze ${target}: ${pluralize(agents.length, 'agent')} get no new work; ${pluralize(underWay.length, 'operation')} in progress will finish, and state is kept`
+        : `thaw ${target}: ${pluralize(agents.length, 'agent')} can take new work`;
+    const held = command === 'thaw' ? this.#mesh.heldBy(target) : null;
     if (held !== null)
       return refused(`${target} is stopped by ${held}; end that with: skein resume ${held}`, 'skein halt --list');
     // A thaw ends the freeze of exactly its target, so agents under another freeze would stay frozen.
-    const others = verb === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
+    const others = command === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
     const covered = frozen.includes(target) || others.length === 0 ? null : this.#mesh.frozenOf(others);
     if (covered !== null && agents.some((agent) => covered[agent] === 1))
       return refused(`${target} has no freeze of its own; thaw what is frozen: ${others.join(', ')}`, 'skein mesh thaw TARGET');
-    if (plan) return { ok: true, says: [{ text: would }], data: { target, agents: agents.length, underWay, frozen } };
-    if (verb === 'thaw' && frozen.length === 0)
+    if (plan) return { ok: true, says: [{ text: planText }], data: { target, agents: agents.length, underWay, frozen } };
+    if (command === 'thaw' && frozen.length === 0)
       return { ok: true, says: [{ text: 'nothing is frozen', tone: 'dim' }], data: { frozen } };
-    const said = await this.#mesh.operate({ action: verb, target });
-    const next = verb === 'freeze' ? `skein mesh thaw ${target === 'mesh' ? '' : target}`.trim() : '';
-    return { ok: true, says: [{ text: would.replace(`${verb} ${target}: `, ''), tone: 'strong' }], data: said, next };
+    const result = await this.#mesh.operate({ action: command, target });
+    const next = command === 'freeze' ? `skein mesh thaw ${target === 'mesh' ? '' : target}`.trim() : '';
+    return { ok: true, says: [{ text: planText.replace(`${command} ${target}: `, ''), tone: 'strong' }], data: result, next };
   }
 
   /** Stops a host thread with all its agents. */
-  async #killHost(target: string, plan: boolean): Promise<DeskAnswer> {
+  async #killHost(target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
     if (agents.length === 0) return refused(`${target} does not exist in this mesh`, 'skein top');
     if (plan)
       return {
         ok: true,
-        says: [{ text: `would kill the thread of ${nameOf(target)} and its ${many(agents.length, 'agent')}` }],
+        says: [{ text: `would kill the thread of ${describeTarget(target)} and its ${pluralize(agents.length, 'agent')}` }],
       };
     const began = performance.now();
     this.#mesh.fail(Number(target.slice('host/'.length)));
@@ -125,27 +125,27 @@ export class AdminCommands {
     const noticedMs = await until(() => countLost(this.#mesh, agents) > 0);
     const backMs = await until(() => countLost(this.#mesh, agents) === 0);
     const left = countLost(this.#mesh, agents);
-    const isProgram = usualMs(this.#mesh.work) === null; // a module's memory ends with its thread
+    const runsModule = usualMs(this.#mesh.work) === null; // a module's memory ends with its thread
     await this.#mesh.catchUp();
     return {
       ok: left === 0,
       says: [
         {
-          text: `killed the thread of ${nameOf(target)}: ${many(agents.length, 'agent')} offline, detected after ${formatDuration(noticedMs)}`,
+          text: `killed the thread of ${describeTarget(target)}: ${pluralize(agents.length, 'agent')} offline, detected after ${formatDuration(noticedMs)}`,
           tone: 'strong',
         },
         left === 0
           ? {
-              text: `thread restarted; all agents were back after ${formatDuration(backMs)}${isProgram ? '' : ' with their state'}`,
+              text: `thread restarted; all agents were back after ${formatDuration(backMs)}${runsModule ? '' : ' with their state'}`,
             }
-          : { text: `${many(left, 'agent')} still offline after ${formatDuration(backMs)}`, tone: 'alarm' },
-        ...(isProgram ? toldAgainLines(this.#mesh) : []),
+          : { text: `${pluralize(left, 'agent')} still offline after ${formatDuration(backMs)}`, tone: 'alarm' },
+        ...(runsModule ? replayLines(this.#mesh) : []),
       ],
       data: { agents: agents.length, left, noticedMs: Math.round(noticedMs), backMs: Math.round(backMs) },
     };
   }
 
-  async kill(target: string, share: number | undefined, plan: boolean): Promise<DeskAnswer> {
+  async kill(target: string, share: number | undefined, plan: boolean): Promise<MeshCommandReply> {
     if (target.startsWith('host/')) return this.#killHost(target, plan);
     const all = this.#mesh.agentsOf(target).filter((agent) => !this.#mesh.picture.isLost(agent));
     // A percentage picks evenly spaced agents, the same ones each time.
@@ -156,7 +156,7 @@ export class AdminCommands {
     if (plan)
       return {
         ok: true,
-        says: [{ text: `would kill ${many(agents.length, 'agent')} of ${nameOf(target)}; they would lose their state` }],
+        says: [{ text: `would kill ${pluralize(agents.length, 'agent')} of ${describeTarget(target)}; they would lose their state` }],
         data: { agents: agents.length },
       };
     const began = performance.now();
@@ -169,11 +169,11 @@ export class AdminCommands {
       noticed = Math.max(noticed, countLost(this.#mesh, agents));
     }
     const tookMs = Math.round(performance.now() - began);
-    this.#mesh.remember(`${many(agents.length, 'agent')} of ${nameOf(target)} killed`);
+    this.#mesh.remember(`${pluralize(agents.length, 'agent')} of ${describeTarget(target)} killed`);
     return {
       ok: true,
       says: [
-        { text: `${many(agents.length, 'agent')} of ${nameOf(target)} killed`, tone: 'strong' },
+        { text: `${pluralize(agents.length, 'agent')} of ${describeTarget(target)} killed`, tone: 'strong' },
         { text: `the mesh detected ${count(noticed)} of them after ${formatDuration(tookMs)}`, tone: 'dim' },
       ],
       data: { killed: agents.length, noticed, tookMs },
@@ -181,7 +181,7 @@ export class AdminCommands {
     };
   }
 
-  async add({ count: agents = 1_000, target, existing = false }: DeskRequest, plan: boolean): Promise<DeskAnswer> {
+  async add({ count: agents = 1_000, target, existing = false }: MeshCommandRequest, plan: boolean): Promise<MeshCommandReply> {
     const agentClass = (target?.startsWith('class/') === true ? target.slice(6) : 'A') as mesh.Operate['agent_class'];
     const clusters = Math.ceil(agents / 30);
     if (plan)
@@ -189,7 +189,7 @@ export class AdminCommands {
         ok: true,
         says: [
           {
-            text: `would add ${many(agents, 'agent')} of class ${agentClass} in ${existing ? 'free slots of existing clusters, then in new clusters' : many(clusters, 'new cluster')}, in the sectors with the fewest agents`,
+            text: `would add ${pluralize(agents, 'agent')} of class ${agentClass} in ${existing ? 'free slots of existing clusters, then in new clusters' : pluralize(clusters, 'new cluster')}, in the sectors with the fewest agents`,
           },
         ],
         data: { agents, clusters },
@@ -206,15 +206,15 @@ export class AdminCommands {
     while (countLost(this.#mesh, fresh) > 0 && performance.now() - began < HEALED_MS_MAX)
       // oxlint-disable-next-line no-await-in-loop -- polling
       await new Promise((resolve) => void setTimeout(resolve, POLL_MS));
-    const heardMs = performance.now() - began;
+    const reportedMs = performance.now() - began;
     await this.#mesh.catchUp();
     await this.#mesh.measurePaths(MEASURED_TIMES);
-    const clustersText = done.newClusters === 0 ? 'existing clusters' : many(done.newClusters, 'new cluster');
+    const clustersText = done.newClusters === 0 ? 'existing clusters' : pluralize(done.newClusters, 'new cluster');
     return {
       ok: true,
       says: [
         {
-          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined ${clustersText}; all reported in after ${formatDuration(heardMs)}`,
+          text: `agents ${done.firstAgent} to ${done.firstAgent + agents - 1} joined ${clustersText}; all reported in after ${formatDuration(reportedMs)}`,
           tone: 'strong',
         },
         { text: `measured the path to each agent ${MEASURED_TIMES} times, for routing`, tone: 'dim' },
@@ -224,7 +224,7 @@ export class AdminCommands {
   }
 
   /** Excludes a class from a capability or includes it again. This also applies to agents that join later. */
-  async exclude({ verb, target = '', capability = '' }: DeskRequest, plan: boolean): Promise<DeskAnswer> {
+  async exclude({ verb, target = '', capability = '' }: MeshCommandRequest, plan: boolean): Promise<MeshCommandReply> {
     const action = verb === 'exclude' ? 'exclude' : 'include';
     const agentClass = target.replace(/^class\//i, '').toUpperCase();
     const skills = skillsWith(this.#mesh.programs)[CLASSES.indexOf(agentClass as never)]?.map((each) => each.capability);
@@ -240,7 +240,7 @@ export class AdminCommands {
     if (plan)
       return {
         ok: true,
-        says: [{ text: `${many(agents, 'agent')} of class ${agentClass}, and any that join later, would get ${gets}` }],
+        says: [{ text: `${pluralize(agents, 'agent')} of class ${agentClass}, and any that join later, would get ${gets}` }],
         data: { agents },
       };
     const done = await this.#mesh.operate({ action, target: `class/${agentClass}`, capability });
@@ -252,7 +252,7 @@ export class AdminCommands {
     };
   }
 
-  async calibrate(target: string): Promise<DeskAnswer> {
+  async calibrate(target: string): Promise<MeshCommandReply> {
     const done = (await this.#mesh.operate({ action: 'calibrate', target })) as { clusters?: number };
     const rounds = await this.#mesh.measure(MEASURED_TIMES);
     const status = await this.#mesh.status();
@@ -265,17 +265,17 @@ export class AdminCommands {
         },
         ...((done.clusters ?? 0) === 0
           ? []
-          : [{ text: `estimates unfrozen for ${many(done.clusters!, 'cluster')}`, tone: 'dim' } as const]),
+          : [{ text: `estimates unfrozen for ${pluralize(done.clusters!, 'cluster')}`, tone: 'dim' } as const]),
       ],
       data: { ...done, rounds, meanImpedanceMs: status.meanImpedanceMs },
     };
   }
 
-  async backup(file: string): Promise<DeskAnswer> {
+  async backup(file: string): Promise<MeshCommandReply> {
     const done = await this.#mesh.backup(file);
     const says = [
       {
-        text: `backed up ${many(done.agents, 'agent')} and ${many(done.records, 'record')} to ${file} (${Math.ceil(done.bytes / 1_000)} kB)`,
+        text: `backed up ${pluralize(done.agents, 'agent')} and ${pluralize(done.records, 'record')} to ${file} (${Math.ceil(done.bytes / 1_000)} kB)`,
         tone: 'strong',
       },
     ] as const;
@@ -283,7 +283,7 @@ export class AdminCommands {
   }
 
   /** Records an operator's decision on a conflict. */
-  async resolve({ target = '', text = '' }: DeskRequest): Promise<DeskAnswer> {
+  async resolve({ target = '', text = '' }: MeshCommandRequest): Promise<MeshCommandReply> {
     const done = (await this.#mesh.operate({ action: 'resolve', target: `conflict/${target}`, note: text })) as {
       readonly conflicts: number;
     };
@@ -292,6 +292,6 @@ export class AdminCommands {
   }
 }
 
-function nameOf(target: string): string {
+function describeTarget(target: string): string {
   return target === 'mesh' ? 'the mesh' : target;
 }

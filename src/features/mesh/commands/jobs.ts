@@ -1,10 +1,10 @@
 /** The mesh commands for long-running work: jobs that run external programs, questions to people, and on-call hours. */
 import { HUMAN, type OnCallPerson, SKILLS } from '../core/index.ts';
-import { jobLines, refused, timeText } from '../format.ts';
+import { jobLines, refused, formatClockTime } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { Begun } from '../live/types.ts';
-import type { Line, DeskRequest, DeskAnswer } from './types.ts';
-import { answerOf } from './replies.ts';
+import type { Line, MeshCommandRequest, MeshCommandReply } from './types.ts';
+import { operationReply } from './replies.ts';
 
 export class JobCommands {
   readonly #mesh: LiveMesh;
@@ -13,11 +13,11 @@ export class JobCommands {
     this.#mesh = mesh;
   }
 
-  startedJobs(told: Begun): DeskAnswer {
-    const says = told.jobs.map(({ job, agent }) => ({
+  startedJobs(outcome: Begun): MeshCommandReply {
+    const says = outcome.jobs.map(({ job, agent }) => ({
       text: `job ${job}: running on agent ${agent} (class ${this.#mesh.classOf(agent!)})`,
     }));
-    return { ...answerOf(told, says), jobs: told.jobs.map(({ job }) => job) };
+    return { ...operationReply(outcome, says), jobs: outcome.jobs.map(({ job }) => job) };
   }
 
   /** True if only people have the capability, or a person is on call for it. */
@@ -27,14 +27,14 @@ export class JobCommands {
     return (await this.#mesh.people()).some(({ capabilities }) => capabilities.includes(capability));
   }
 
-  async askPerson(text: string, capability: string, minutes?: number): Promise<DeskAnswer> {
+  async askPerson(text: string, capability: string, minutes?: number): Promise<MeshCommandReply> {
     const job = await this.#mesh.askPerson(text, capability, minutes);
     if (typeof job === 'string') return refused(job, `skein mesh on-call ann "mon-fri 9-17" --capability ${capability}`);
     const next = job.ended_at === null ? `skein mesh answer ${job.job} "yes"` : '';
     return { ok: true, says: jobLines([job], Date.now()), data: job, next, synthetic: false };
   }
 
-  async list(): Promise<DeskAnswer> {
+  async list(): Promise<MeshCommandReply> {
     const [open, recent, people] = [
       await this.#mesh.jobs(true, 100),
       await this.#mesh.jobs(false, 20),
@@ -47,13 +47,13 @@ export class JobCommands {
     return { ok: true, says: says.length === 0 ? [none] : says, data: { open, ended, people } };
   }
 
-  async people(): Promise<DeskAnswer> {
+  async people(): Promise<MeshCommandReply> {
     const people = await this.#mesh.people();
     const none: Line[] = people.some(({ isOnCall }) => isOnCall) ? [] : [{ text: 'no one is on call now', tone: 'strong' }];
     return { ok: true, says: [...none, ...peopleLines(people, Date.now())], data: people };
   }
 
-  async show(number: number): Promise<DeskAnswer> {
+  async show(number: number): Promise<MeshCommandReply> {
     const job = await this.#mesh.job(number);
     if (job === null) return refused(`job ${number} does not exist`, 'skein mesh jobs');
     const isOver = job.ended_at !== null;
@@ -66,10 +66,10 @@ export class JobCommands {
     const next = isOver ? await this.#mesh.stageAfter(number) : null;
     if (next === null) return { ok: !isOver || job.state === 'done', says, data: job, ...(isOver ? {} : { jobs: [number] }) };
     if (next.jobs.length > 0) return { ok: true, says, data: job, jobs: next.jobs.map((each) => each.job) };
-    return answerOf(next, [...says, ...next.result.answers.map(({ answer }): Line => ({ text: answer, tone: 'strong' }))]);
+    return operationReply(next, [...says, ...next.result.answers.map(({ answer }): Line => ({ text: answer, tone: 'strong' }))]);
   }
 
-  async answerJob({ verb, job = 0, text = '', name = 'operator' }: DeskRequest): Promise<DeskAnswer> {
+  async answerJob({ verb, job = 0, text = '', name = 'operator' }: MeshCommandRequest): Promise<MeshCommandReply> {
     const done = (await (verb === 'cancel' ? this.#mesh.cancel(job) : this.#mesh.answer(job, text, name))) as {
       refused?: string;
     };
@@ -81,7 +81,7 @@ export class JobCommands {
     };
   }
 
-  async onCall({ name = '', windows = [], capability, consents = [] }: DeskRequest): Promise<DeskAnswer> {
+  async onCall({ name = '', windows = [], capability, consents = [] }: MeshCommandRequest): Promise<MeshCommandReply> {
     const capabilities =
       capability === undefined ? ['judgment', ...consents] : [...new Set([...capability.split(','), ...consents])];
     const done = (await this.#mesh.onCall({ name, windows: [...windows], capabilities, consents: [...consents] })) as {
@@ -90,7 +90,7 @@ export class JobCommands {
     if (done.refused !== undefined) return refused(done.refused, 'skein mesh jobs');
     if (windows.length === 0) return { ok: true, says: [{ text: `${name} is off call`, tone: 'strong' }], data: done };
     const person = (await this.#mesh.people()).find((each) => each.name === name)!;
-    const when = person.isOnCall ? 'on call now' : `on call from ${timeText(person.next ?? 0)}`;
+    const when = person.isOnCall ? 'on call now' : `on call from ${formatClockTime(person.next ?? 0)}`;
     const says: Line[] = [{ text: `${name} is ${when}, for ${capabilities.join(', ')}`, tone: 'strong' }];
     if (consents.length > 0)
       says.push({ text: `requests for ${consents.join(', ')} are approved automatically`, tone: 'conflict' });
@@ -100,7 +100,7 @@ export class JobCommands {
 
 function peopleLines(people: readonly OnCallPerson[], now: number): readonly Line[] {
   return people.map(({ name, isOnCall, next, capabilities }) => ({
-    text: `${name} is ${isOnCall ? 'on call' : `on call from ${timeText(next ?? now)}`} for ${capabilities.join(', ')}`,
+    text: `${name} is ${isOnCall ? 'on call' : `on call from ${formatClockTime(next ?? now)}`} for ${capabilities.join(', ')}`,
     tone: 'dim',
   }));
 }

@@ -2,15 +2,15 @@
 import type { mesh } from '../../../core/contracts/index.ts';
 import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../cascade.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { arrivalLines, behindLines, many, refused, SHOWN, timeText } from '../format.ts';
+import { arrivalLines, behindLines, pluralize, refused, SHOWN, formatClockTime } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { AskOptions, Told, WorkOptions } from '../live/types.ts';
-import type { Line, DeskRequest, DeskAnswer } from './types.ts';
-import { answerOf, unknownTarget } from './replies.ts';
+import type { Line, MeshCommandRequest, MeshCommandReply } from './types.ts';
+import { operationReply, unknownTarget } from './replies.ts';
 import type { JobCommands } from './jobs.ts';
 
 /** How long a broadcast may queue behind an earlier one. */
-const WAITED_MS = 10_000;
+const QUEUE_MS_MAX = 10_000;
 const ANSWERS_SHOWN = 10;
 
 export class MessagingCommands {
@@ -22,28 +22,28 @@ export class MessagingCommands {
     this.#jobs = jobs;
   }
 
-  async broadcast(request: DeskRequest): Promise<DeskAnswer> {
+  async broadcast(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (request.text === undefined || request.text === '')
       return refused('broadcast needs a message', "skein broadcast 'market closed early today'");
-    const where = this.#whereOf(request.target);
+    const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
     // Broadcasts are ordered, so this one would have to wait for the earlier one's target time.
     const first = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
-    if (where === undefined && first !== undefined && first.target > Date.now() + WAITED_MS)
-      return refused(`another broadcast is scheduled for ${timeText(first.target)}; send this one after it`, 'skein top');
-    const told = await this.#mesh.broadcast(request.text, optionsOf(request, where));
+    if (where === undefined && first !== undefined && first.target > Date.now() + QUEUE_MS_MAX)
+      return refused(`another broadcast is scheduled for ${formatClockTime(first.target)}; send this one after it`, 'skein top');
+    const outcome = await this.#mesh.broadcast(request.text, operationOptions(request, where));
     const { strategy } = request;
     const isOrdered = strategy === 'wave' || strategy === 'priority-first';
-    const says = isOrdered ? cascadeLines(told.result, 'received it', strategy) : arrivalLines(told);
-    const isSaid = where === undefined && !(isOrdered && stoppedAfter(told.result, strategy) !== null);
-    const answer = this.#reply(told, [...says, ...(isSaid ? behindLines(this.#mesh.behind) : [])], request);
-    if (where === undefined || told.result.status !== 'PARTIAL') return answer;
+    const says = isOrdered ? cascadeLines(outcome.result, 'received it', strategy) : arrivalLines(outcome);
+    const isForEveryone = where === undefined && !(isOrdered && stoppedAfter(outcome.result, strategy) !== null);
+    const answer = this.#reply(outcome, [...says, ...(isForEveryone ? behindLines(this.#mesh.behind) : [])], request);
+    if (where === undefined || outcome.result.status !== 'PARTIAL') return answer;
     const never = 'targeted broadcasts are not redelivered: send it again when the missing agents are back';
     return { ...answer, says: [...answer.says, { text: never }] };
   }
 
   /** Parses a target. Returns undefined for all agents, and null for an unknown target. */
-  #whereOf(target: string | undefined): mesh.Where | undefined | null {
+  #parseTarget(target: string | undefined): mesh.Where | undefined | null {
     if (target === undefined || target === 'mesh' || target === 'all') return undefined;
     const [, kind, name] = /^(sector|cluster|agent|class)\/(\w+)$/.exec(target) ?? [];
     if (kind === undefined || this.#mesh.agentsOf(target).length === 0) return null;
@@ -51,16 +51,16 @@ export class MessagingCommands {
   }
 
   /** Builds the reply, and names the phase after which delivery stopped, if it did. */
-  #reply(told: Told, says: readonly Line[], { strategy, target = 'mesh' }: DeskRequest): DeskAnswer {
-    const answer = answerOf(told, says);
-    const phase = isCascade(strategy) ? stoppedAfter(told.result, strategy) : null;
+  #reply(outcome: Told, says: readonly Line[], { strategy, target = 'mesh' }: MeshCommandRequest): MeshCommandReply {
+    const answer = operationReply(outcome, says);
+    const phase = isCascade(strategy) ? stoppedAfter(outcome.result, strategy) : null;
     if (phase === null) return answer;
     const stopped = { text: `stopped after phase ${phase}: nothing was sent to the remaining agents` };
-    if (told.result.status !== 'FAILED_AT_SECTOR') return { ...answer, says: [...answer.says, stopped] };
+    if (outcome.result.status !== 'FAILED_AT_SECTOR') return { ...answer, says: [...answer.says, stopped] };
     const sectors = (agents: Iterable<number>): ReadonlySet<number> =>
       new Set(Array.from(agents, (each) => this.#mesh.sectorOf(each)));
-    const heard = sectors(this.#mesh.picture.operation(`${told.result.operation}#0`)?.agents ?? []);
-    const silent = [...sectors(this.#mesh.agentsOf(target))].filter((sector) => !heard.has(sector));
+    const respondingSectors = sectors(this.#mesh.picture.operation(`${outcome.result.operation}#0`)?.agents ?? []);
+    const silent = [...sectors(this.#mesh.agentsOf(target))].filter((sector) => !respondingSectors.has(sector));
     const named = silent.slice(0, SHOWN).join(', ') + (silent.length > SHOWN ? ` and ${silent.length - SHOWN} more` : '');
     return {
       ...answer,
@@ -69,55 +69,55 @@ export class MessagingCommands {
     };
   }
 
-  async ask(request: DeskRequest): Promise<DeskAnswer> {
+  async ask(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (request.text === undefined || request.text === '')
       return refused('ask needs a question', "skein ask 'what is your context hash?'");
-    const where = this.#whereOf(request.target);
+    const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
     const hasProgram = this.#mesh.programs.includes(request.capability ?? '');
     const { strategy } = request;
     if (hasProgram && isCascade(strategy)) return rejectStrategyForPrograms(request.capability!);
     const sample = request.sample ?? (hasProgram ? 1 : undefined);
-    const options = { ...optionsOf(request, where), ...(sample === undefined ? {} : { sample }) };
+    const options = { ...operationOptions(request, where), ...(sample === undefined ? {} : { sample }) };
     if (hasProgram) return this.#jobs.startedJobs(await this.#mesh.consult(request.text, options));
-    const told = await this.#mesh.ask(request.text, options);
-    const { answers } = told.result;
-    const conflict = told.picture?.conflicts ?? 0;
-    const heard = answers.reduce((total, each) => total + each.count, 0);
+    const outcome = await this.#mesh.ask(request.text, options);
+    const { answers } = outcome.result;
+    const conflict = outcome.picture?.conflicts ?? 0;
+    const responses = answers.reduce((total, each) => total + each.count, 0);
     const says: Line[] = [
-      { text: `${many(heard, 'response')} in ${formatDuration(told.result.took_ms)}`, tone: 'strong' },
+      { text: `${pluralize(responses, 'response')} in ${formatDuration(outcome.result.took_ms)}`, tone: 'strong' },
       ...answers
         .toSorted((a, b) => b.count - a.count)
         .slice(0, ANSWERS_SHOWN)
         .map((each) => ({
-          text: `  ${many(each.count, 'agent')}: ${each.answer || '(empty)'}   (for example agent ${each.example})`,
+          text: `  ${pluralize(each.count, 'agent')}: ${each.answer || '(empty)'}   (for example agent ${each.example})`,
         })),
       ...(answers.length > ANSWERS_SHOWN
-        ? [{ text: `  and ${many(answers.length - ANSWERS_SHOWN, 'other answer')}; --json lists all` }]
+        ? [{ text: `  and ${pluralize(answers.length - ANSWERS_SHOWN, 'other answer')}; --json lists all` }]
         : []),
-      ...(conflict > 0 ? [{ text: `  ${many(conflict, 'agent')} in conflict`, tone: 'conflict' } as const] : []),
-      ...(isCascade(strategy) ? phaseLines(told.result) : []),
+      ...(conflict > 0 ? [{ text: `  ${pluralize(conflict, 'agent')} in conflict`, tone: 'conflict' } as const] : []),
+      ...(isCascade(strategy) ? phaseLines(outcome.result) : []),
     ];
-    return this.#reply(told, says, request);
+    return this.#reply(outcome, says, request);
   }
 
-  async delegate(request: DeskRequest): Promise<DeskAnswer> {
+  async delegate(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (request.text === undefined || request.text === '')
       return refused('delegate needs a task', "skein delegate 'analyse Q3' --capability reasoning");
-    const where = this.#whereOf(request.target);
+    const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
     const { text, capability, minutes, strategy, stages } = request;
     if (isCascade(strategy)) {
       if (this.#mesh.programs.includes(capability ?? '')) return rejectStrategyForPrograms(capability!);
-      const told = await this.#mesh.everybody(text, optionsOf(request, where));
-      const says = cascadeLines(told.result, this.#hasWork ? 'completed it' : 'were ready', strategy);
-      const isIdle = !this.#hasWork && stoppedAfter(told.result, strategy) === null;
-      return this.#reply(told, isIdle ? [...says, this.#idleReason] : says, request);
+      const outcome = await this.#mesh.everybody(text, operationOptions(request, where));
+      const says = cascadeLines(outcome.result, this.#hasWork ? 'completed it' : 'were ready', strategy);
+      const isIdle = !this.#hasWork && stoppedAfter(outcome.result, strategy) === null;
+      return this.#reply(outcome, isIdle ? [...says, this.#idleReason] : says, request);
     }
-    if (strategy === 'pipeline') return this.#pipeline(text, stages ?? [], optionsOf(request, where));
+    if (strategy === 'pipeline') return this.#pipeline(text, stages ?? [], operationOptions(request, where));
     if (capability !== undefined && (await this.#jobs.isForPeople(capability)))
       return this.#jobs.askPerson(text, capability, minutes);
-    const told = await this.#mesh.delegate(text, optionsOf(request, where));
+    const told = await this.#mesh.delegate(text, operationOptions(request, where));
     if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
     const [answer] = told.result.answers;
     const agent = told.picture?.agents[0] ?? answer?.example; // the timing record (`picture`) may have been evicted
@@ -138,10 +138,10 @@ export class MessagingCommands {
       hasWork || (agent === undefined && told.result.status === 'REFUSED')
         ? ''
         : `skein mesh up --agent '${capability ?? 'reasoning'}=./work.sh {task}'`;
-    return { ...answerOf(told, says), next };
+    return { ...operationReply(told, says), next };
   }
 
-  async #pipeline(text: string, stages: readonly string[], options: WorkOptions): Promise<DeskAnswer> {
+  async #pipeline(text: string, stages: readonly string[], options: WorkOptions): Promise<MeshCommandReply> {
     if (stages.length === 0)
       return refused(
         'a pipeline needs --stages with one capability per stage',
@@ -158,18 +158,18 @@ export class MessagingCommands {
         `this mesh has no program for ${missing.join(' and ')}`,
         `skein mesh up --agent '${missing[0]}=./work.sh {task}'`,
       );
-    const told = await this.#mesh.delegate(text, { ...options, stages });
-    if (told.jobs.length > 0) return this.#jobs.startedJobs(told);
-    const { operation, phases, answers, status } = told.result;
+    const outcome = await this.#mesh.delegate(text, { ...options, stages });
+    if (outcome.jobs.length > 0) return this.#jobs.startedJobs(outcome);
+    const { operation, phases, answers, status } = outcome.result;
     const says = phases.map((phase, stage): Line => {
       const agent = this.#mesh.picture.operation(`${operation}#${stage}`)?.agents[0];
-      const who =
+      const detail =
         agent === undefined ? phase.why : `agent ${agent} (class ${this.#mesh.classOf(agent)}), ${formatDuration(phase.took_ms)}`;
-      return { text: `${stage + 1}  ${stages[stage]}: ${who}`, tone: agent === undefined ? 'conflict' : 'dim' };
+      return { text: `${stage + 1}  ${stages[stage]}: ${detail}`, tone: agent === undefined ? 'conflict' : 'dim' };
     });
     if (status === 'SUCCESS')
       says.push(this.#hasWork ? { text: answers[0]?.answer || 'done, with no output', tone: 'strong' } : this.#idleReason);
-    return answerOf(told, says);
+    return operationReply(outcome, says);
   }
 
   /** Whether agents run a user module. */
@@ -186,12 +186,12 @@ export class MessagingCommands {
 }
 
 /** Rejects a strategy for an external program, because it would start thousands of processes, one per agent. */
-function rejectStrategyForPrograms(capability: string): DeskAnswer {
+function rejectStrategyForPrograms(capability: string): MeshCommandReply {
   const why = `${capability} runs an external program, which cannot be started for every agent: use --sample instead of --strategy`;
   return refused(why, `skein ask "..." --capability ${capability} --sample 3`);
 }
 
-function optionsOf(request: DeskRequest, where: mesh.Where | undefined): AskOptions {
+function operationOptions(request: MeshCommandRequest, where: mesh.Where | undefined): AskOptions {
   const { strategy, capability, priority, at, approvedBy, minutes, quorum, hedge } = request;
   return {
     ...(minutes === undefined ? {} : { minutes }),

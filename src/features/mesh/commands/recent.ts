@@ -1,32 +1,32 @@
 /** The mesh commands that summarize the recent past, from the ledger and the incident and conflict logs. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { INCIDENTS_MAX } from '../core/index.ts';
-import { behindLines, count, incidentLines, many, SHOWN, timeText } from '../format.ts';
+import { behindLines, count, incidentLines, pluralize, SHOWN, formatClockTime } from '../format.ts';
 import { MEASURE } from '../kpis.ts';
 import type { LiveMesh } from '../live-mesh.ts';
-import type { DeskAnswer, Line } from './types.ts';
+import type { MeshCommandReply, Line } from './types.ts';
 
 const KINDS: Readonly<Record<string, string>> = { sync: 'broadcast', record: 'broadcast', observe: 'question', act: 'task' };
 const CONFLICTS_MAX = 200;
 
-const kindOf = (operation: string): string | undefined => KINDS[operation.split('-')[0]!];
+const operationKind = (operation: string): string | undefined => KINDS[operation.split('-')[0]!];
 
-export async function recentActivity(mesh: LiveMesh, minutes: number): Promise<DeskAnswer> {
+export async function recentActivity(mesh: LiveMesh, minutes: number): Promise<MeshCommandReply> {
   const since = Date.now() - minutes * 60_000;
   const operations = mesh
     .ledger()
-    .entries.filter(({ at, operation }) => at >= since && !operation.startsWith(MEASURE) && kindOf(operation) !== undefined);
+    .entries.filter(({ at, operation }) => at >= since && !operation.startsWith(MEASURE) && operationKind(operation) !== undefined);
   const incidents = (await mesh.incidents(INCIDENTS_MAX)).filter(({ at }) => at >= since);
   const { conflicts, next } = await mesh.conflicts({ since, limit: CONFLICTS_MAX });
   const totals = [
-    many(operations.length, 'operation'),
-    `${incidents.length === INCIDENTS_MAX ? 'at least ' : ''}${many(incidents.length, 'incident')}`,
-    `${next === null ? '' : 'more than '}${many(conflicts.length, 'conflict')}`,
+    pluralize(operations.length, 'operation'),
+    `${incidents.length === INCIDENTS_MAX ? 'at least ' : ''}${pluralize(incidents.length, 'incident')}`,
+    `${next === null ? '' : 'more than '}${pluralize(conflicts.length, 'conflict')}`,
   ];
   const says: Line[] = [
     { text: `in the last ${formatDuration(minutes * 60_000)}: ${totals.join(', ')}`, tone: 'strong' },
-    ...[...Map.groupBy(operations, ({ operation }) => kindOf(operation)!)].map(([kind, all]) => ({
-      text: `${many(all.length, kind)}, ${count(all.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length)} successful`,
+    ...[...Map.groupBy(operations, ({ operation }) => operationKind(operation)!)].map(([kind, all]) => ({
+      text: `${pluralize(all.length, kind)}, ${count(all.filter(({ status }) => status === 'SUCCESS' || status === 'COMPLETE').length)} successful`,
     })),
     ...(incidents.length === 0 ? [] : incidentLines(incidents.slice(0, SHOWN))),
   ];
@@ -34,15 +34,15 @@ export async function recentActivity(mesh: LiveMesh, minutes: number): Promise<D
   return { ok: true, says, data: { since, operations, incidents, conflicts }, next: more };
 }
 
-export function lastBroadcast(mesh: LiveMesh): DeskAnswer {
-  const entry = mesh.ledger().entries.findLast(({ operation }) => kindOf(operation) === 'broadcast');
+export function lastBroadcast(mesh: LiveMesh): MeshCommandReply {
+  const entry = mesh.ledger().entries.findLast(({ operation }) => operationKind(operation) === 'broadcast');
   if (entry === undefined) return { ok: true, says: [{ text: 'no broadcast has been recorded', tone: 'dim' }], data: null };
   const { operation, at, status, invited, committed, missed } = entry;
   const text = mesh.picture.operation(operation)?.text ?? null;
   const others = missed.length > SHOWN ? ` and ${count(missed.length - SHOWN)} more` : '';
   const says: Line[] = [
-    { text: `broadcast${text === null ? '' : ` "${text}"`} at ${timeText(at)}: ${status}`, tone: 'strong' },
-    { text: `${count(committed)} of ${many(invited, 'invited agent')} received it on time` },
+    { text: `broadcast${text === null ? '' : ` "${text}"`} at ${formatClockTime(at)}: ${status}`, tone: 'strong' },
+    { text: `${count(committed)} of ${pluralize(invited, 'invited agent')} received it on time` },
     ...(missed.length === 0 ? [] : [{ text: `late or silent: agent ${missed.slice(0, SHOWN).join(', ')}${others}` }]),
     ...behindLines(mesh.behind),
   ];

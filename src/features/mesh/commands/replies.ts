@@ -2,9 +2,9 @@
 import { outcomeLines, refused } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { Told } from '../live/types.ts';
-import type { Line, DeskAnswer } from './types.ts';
+import type { Line, MeshCommandReply } from './types.ts';
 
-export function answerOf({ result, picture }: Told, says: readonly Line[]): DeskAnswer {
+export function operationReply({ result, picture }: Told, says: readonly Line[]): MeshCommandReply {
   const { status, recommendation } = result;
   const ok = status === 'SUCCESS' || status === 'COMPLETE';
   const more: Line[] = ok ? [] : [{ text: `${status}${recommendation === '' ? '' : `: ${recommendation}`}`, tone: 'alarm' }];
@@ -13,7 +13,7 @@ export function answerOf({ result, picture }: Told, says: readonly Line[]): Desk
   return { ok, says: status === 'REFUSED' ? more : [...says, ...outcomeLines(result), ...more], data: { result, picture } };
 }
 
-export function unknownTarget(target: string): DeskAnswer {
+export function unknownTarget(target: string): MeshCommandReply {
   return refused(
     `${target} does not exist in this mesh; targets are mesh, sector/N, cluster/N, agent/N and class/A to class/F`,
     'skein status mesh',

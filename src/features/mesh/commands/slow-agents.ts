@@ -1,15 +1,15 @@
 /** Mesh diagnostics: which agents are slow, and what busy agents are waiting for. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
-import { many, SHOWN } from '../format.ts';
-import type { InHand } from '../io/index.ts';
+import { pluralize, SHOWN } from '../format.ts';
+import type { WorkInProgress } from '../io/index.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import { unknownTarget } from './replies.ts';
-import type { DeskAnswer, Line } from './types.ts';
+import type { MeshCommandReply, Line } from './types.ts';
 
-interface Found {
+interface Diagnosis {
   readonly agents: readonly number[];
   readonly jobs: readonly number[];
-  readonly answer: DeskAnswer;
+  readonly answer: MeshCommandReply;
 }
 
 /** An event loop lag above this indicates an overloaded host. */
@@ -17,7 +17,7 @@ const BUSY_MS = 25;
 const EXAMINED_MAX = 10_000;
 const STUCK_SHOWN = 10;
 
-export async function slowestAgents(mesh: LiveMesh): Promise<Found> {
+export async function slowestAgents(mesh: LiveMesh): Promise<Diagnosis> {
   const sectors = await Promise.all(Array.from(mesh.sectors.keys(), (sector) => mesh.sector(sector)));
   const slow = sectors
     .flatMap((sector) => sector?.slowest ?? [])
@@ -26,19 +26,19 @@ export async function slowestAgents(mesh: LiveMesh): Promise<Found> {
   const says = slow.map(({ agent, impedanceMs }) => ({
     text: `agent ${agent} (class ${mesh.classOf(agent)}) needs ${formatDuration(impedanceMs)} to be ready`,
   }));
-  const answer: DeskAnswer = { ok: true, says: [{ text: 'slowest agents', tone: 'strong' }, ...says], data: slow };
+  const answer: MeshCommandReply = { ok: true, says: [{ text: 'slowest agents', tone: 'strong' }, ...says], data: slow };
   return { agents: slow.map(({ agent }) => agent), jobs: [], answer };
 }
 
 /** The longest-running work in the targets, or in the whole mesh if there are none. */
-export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): Promise<Found> {
+export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): Promise<Diagnosis> {
   const members = targets.map((target) => new Set(mesh.agentsOf(target)));
   const unknown = targets.find((_, i) => members[i]!.size === 0);
   if (unknown !== undefined) return { agents: [], jobs: [], answer: unknownTarget(unknown) };
   const all = await mesh.inHand(EXAMINED_MAX);
   const busy = all.filter(({ agent }) => targets.length === 0 || members.some((each) => each.has(agent)));
   const shown = busy.slice(0, STUCK_SHOWN);
-  const causes = await Promise.all(shown.map((each) => causeOf(mesh, each, all)));
+  const causes = await Promise.all(shown.map((each) => diagnoseWait(mesh, each, all)));
   const says = shown.flatMap(({ agent, text, waitingOn, sinceMs }, i): Line[] => [
     { text: `agent ${agent} (class ${mesh.classOf(agent)})`, tone: 'strong' },
     { text: `  task "${text}", waiting on ${waitingOn} for ${formatDuration(sinceMs)}` },
@@ -54,11 +54,11 @@ export async function stuckAgents(mesh: LiveMesh, targets: readonly string[]): P
   };
 }
 
-async function causeOf(mesh: LiveMesh, { agent, waitingOn }: InHand, all: readonly InHand[]): Promise<string> {
+async function diagnoseWait(mesh: LiveMesh, { agent, waitingOn }: WorkInProgress, all: readonly WorkInProgress[]): Promise<string> {
   const alike = all.filter((each) => each.waitingOn === waitingOn).length - 1;
   // The default descriptions start with "its". Any other comes from a module that called `waitingOn` to name the cause.
   if (!waitingOn.startsWith('its '))
-    return `${waitingOn} (${alike > 0 ? `${many(alike, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
+    return `${waitingOn} (${alike > 0 ? `${pluralize(alike, 'other')} also waiting for it` : 'no other agent is waiting for it'})`;
   const row = await mesh.agent(agent);
   if (row !== null && row.wakeLateMs > BUSY_MS)
     return `its host is overloaded: timers fire ${formatDuration(row.wakeLateMs)} late`;

@@ -12,23 +12,23 @@ import {
   escalatedLines,
   behindLines,
   askedLines,
-  busy,
+  activityLines,
   count,
   incidentText,
   kpiLines,
-  many,
+  pluralize,
   panel,
   refused,
-  settlingCommand,
+  resolveCommand,
   SHOWN,
-  timeText,
+  formatClockTime,
   trendLines,
   urgentLine,
 } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { OperationPicture } from '../picture.ts';
-import type { Sentences } from '../sentences.ts';
-import type { Line, DeskRequest, DeskAnswer, MeshTop, MeshLive } from './types.ts';
+import type { Conversation } from '../sentences.ts';
+import type { Line, MeshCommandRequest, MeshCommandReply, MeshTop, MeshLive } from './types.ts';
 import { countLost } from './replies.ts';
 
 const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
@@ -44,14 +44,14 @@ const DAY_MS = DAY_MINUTES * 60_000;
 
 export class StatusCommands {
   readonly #mesh: LiveMesh;
-  readonly #sentences: Sentences;
+  readonly #sentences: Conversation;
 
-  constructor(mesh: LiveMesh, sentences: Sentences) {
+  constructor(mesh: LiveMesh, sentences: Conversation) {
     this.#mesh = mesh;
     this.#sentences = sentences;
   }
 
-  async status(): Promise<DeskAnswer> {
+  async status(): Promise<MeshCommandReply> {
     const status = await this.#mesh.status();
     this.#sentences.about(['mesh']);
     const { alerts, context } = this.#mesh;
@@ -66,7 +66,7 @@ export class StatusCommands {
     return { ok: true, says, data: { ...status, alerts, asked, context: contextText(context) } };
   }
 
-  async sector(target: string): Promise<DeskAnswer> {
+  async sector(target: string): Promise<MeshCommandReply> {
     if (target.startsWith('class/')) return refused('status takes mesh, sector/N, cluster/N or agent/N', 'skein status mesh');
     const number = Number(/^sector\/(\d+)$/.exec(target)?.[1] ?? NaN);
     const sector = Number.isNaN(number) ? null : await this.#mesh.sector(number);
@@ -83,7 +83,7 @@ export class StatusCommands {
     );
     const open = sector.clusters.filter((cluster) => cluster.breaker !== 'closed');
     const says: Line[] = [
-      { text: `sector ${number}: ${count(active)} of ${many(members, 'agent')} active`, tone: 'strong' },
+      { text: `sector ${number}: ${count(active)} of ${pluralize(members, 'agent')} active`, tone: 'strong' },
       ...(active === 0
         ? []
         : [
@@ -93,7 +93,7 @@ export class StatusCommands {
             } as const,
           ]),
       ...(isFrozen ? [{ text: 'frozen: no new work until it is thawed', tone: 'strong' } as const] : []),
-      ...(quarantined > 0 ? [{ text: `${many(quarantined, 'agent')} quarantined`, tone: 'conflict' } as const] : []),
+      ...(quarantined > 0 ? [{ text: `${pluralize(quarantined, 'agent')} quarantined`, tone: 'conflict' } as const] : []),
       ...(breaker !== 'closed' ? [{ text: `circuit breaker: ${breaker}`, tone: 'alarm' } as const] : []),
       ...open
         .slice(0, SHOWN)
@@ -103,7 +103,7 @@ export class StatusCommands {
     ];
     let next = '';
     if (lost > 0 || open.length > 0) {
-      says.push({ text: `${many(lost, 'agent')} offline; heal restarts agents and closes circuit breakers` });
+      says.push({ text: `${pluralize(lost, 'agent')} offline; heal restarts agents and closes circuit breakers` });
       says.push(this.#sentences.suggestHeal(target));
       next = `skein heal ${target}`;
     } else if (slow.length > 0) {
@@ -114,15 +114,15 @@ export class StatusCommands {
     return { ok: true, says, data: sector, next };
   }
 
-  async cluster(target: string): Promise<DeskAnswer> {
+  async cluster(target: string): Promise<MeshCommandReply> {
     const [first] = this.#mesh.agentsOf(target);
-    const of = first === undefined ? null : await this.#mesh.agent(first);
-    const found = (await this.#mesh.sector(of?.sector ?? -1))?.clusters.find(({ cluster }) => cluster === of?.cluster);
-    if (of === null || found === undefined) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
+    const firstAgent = first === undefined ? null : await this.#mesh.agent(first);
+    const found = (await this.#mesh.sector(firstAgent?.sector ?? -1))?.clusters.find(({ cluster }) => cluster === firstAgent?.cluster);
+    if (firstAgent === null || found === undefined) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
     this.#sentences.about([target]);
     const { cluster, active, members, lead, p95Ms, breaker, isFrozen } = found;
     const says: Line[] = [
-      { text: `cluster ${cluster} of sector ${of.sector}: ${active} of ${many(members, 'agent')} active`, tone: 'strong' },
+      { text: `cluster ${cluster} of sector ${firstAgent.sector}: ${active} of ${pluralize(members, 'agent')} active`, tone: 'strong' },
       { text: `lead: agent ${lead}; p95 time to be ready: ${formatDuration(p95Ms)}`, tone: 'dim' },
       { text: `circuit breaker: ${breaker}`, tone: breaker === 'closed' ? 'dim' : 'alarm' },
       ...(isFrozen
@@ -137,7 +137,7 @@ export class StatusCommands {
     return { ok: true, says, data: found };
   }
 
-  async agent(target: string): Promise<DeskAnswer> {
+  async agent(target: string): Promise<MeshCommandReply> {
     const agent = await this.#mesh.agent(Number(target.slice('agent/'.length)));
     if (agent === null) return refused(`${target} does not exist in this mesh`, 'skein status mesh');
     this.#sentences.about([target]);
@@ -148,7 +148,7 @@ export class StatusCommands {
     return (await this.#mesh.jobs(true, Infinity)).filter(({ state }) => state === 'asked');
   }
 
-  async top(): Promise<DeskAnswer> {
+  async top(): Promise<MeshCommandReply> {
     const [figures, inHand, status] = [await this.#mesh.figures(), await this.#mesh.inHand(10), await this.#mesh.status()];
     const shown = this.#lastOperation();
     const last =
@@ -182,7 +182,7 @@ export class StatusCommands {
         ...panel(status, Date.now()),
         ...escalatedLines(status, Date.now()),
         ...alertLines(this.#mesh.alerts),
-        ...busy(figures, inHand),
+        ...activityLines(figures, inHand),
       ],
       data: top,
     };
@@ -210,12 +210,12 @@ export class StatusCommands {
     };
   }
 
-  async kpis(): Promise<DeskAnswer> {
+  async kpis(): Promise<MeshCommandReply> {
     const kpis = await this.#mesh.kpis();
     return { ok: true, says: kpiLines(kpis), data: kpis };
   }
 
-  async conflicts({ target = 'mesh', type, hours, open, before, count: limit = 50 }: DeskRequest): Promise<DeskAnswer> {
+  async conflicts({ target = 'mesh', type, hours, open, before, count: limit = 50 }: MeshCommandRequest): Promise<MeshCommandReply> {
     const agent = /^agent\/(\d+)$/.exec(target)?.[1];
     if (agent === undefined && target !== 'mesh')
       return refused(
@@ -235,41 +235,41 @@ export class StatusCommands {
     });
     const { escalated } = await this.#mesh.status();
     const first = (agent === undefined ? escalated : null) ?? page.conflicts.find(({ settled }) => settled === null);
-    const next = first === undefined ? {} : { next: settlingCommand(first) };
+    const next = first === undefined ? {} : { next: resolveCommand(first) };
     return { ok: true, says: [...conflictLines(page), ...escalatedLines({ escalated }, Date.now())], data: page, ...next };
   }
 
-  async daily(): Promise<DeskAnswer> {
+  async daily(): Promise<MeshCommandReply> {
     const status = await this.#mesh.status();
     const incidents = await this.#mesh.incidents(INCIDENTS_MAX);
     const now = Date.now();
     const day = incidents.filter(({ at }) => now - at < DAY_MS);
-    const isCut = day.length === INCIDENTS_MAX;
+    const isTruncated = day.length === INCIDENTS_MAX;
     const isolated = day.filter(({ isolates }) => isolates).length;
     const open = await this.#mesh.conflicts({ open: true, limit: 200 });
     const calibration = await this.#mesh.calibration();
     const { lost, backedUpAt: backup } = await this.#mesh.service();
     const kpis = await this.#mesh.kpis();
     const says: Line[] = [
-      { text: `daily check of ${many(status.agents, 'agent')}, mode ${status.mode}`, tone: 'strong' },
+      { text: `daily check of ${pluralize(status.agents, 'agent')}, mode ${status.mode}`, tone: 'strong' },
       check(
         status.openSectors.length + status.openClusters + isolated === 0,
-        `${many(status.openSectors.length, 'sector')} and ${many(status.openClusters, 'cluster')} with an open circuit breaker; breakers opened ${isolated} times in 24 h`,
+        `${pluralize(status.openSectors.length, 'sector')} and ${pluralize(status.openClusters, 'cluster')} with an open circuit breaker; breakers opened ${isolated} times in 24 h`,
       ),
       check(
         day.length === 0,
-        `${many(day.length, 'incident')} ${isCut ? `since ${timeText(day.at(-1)!.at)}` : 'in 24 h'}${day.length > 0 ? `: ${incidentText(day)}` : ''}`,
+        `${pluralize(day.length, 'incident')} ${isTruncated ? `since ${formatClockTime(day.at(-1)!.at)}` : 'in 24 h'}${day.length > 0 ? `: ${incidentText(day)}` : ''}`,
       ),
       check(
         status.offline + status.quarantined === 0,
-        `${many(status.offline, 'agent')} offline, ${count(status.quarantined)} quarantined; ${count(lost)} lost in 24 h`,
+        `${pluralize(status.offline, 'agent')} offline, ${count(status.quarantined)} quarantined; ${count(lost)} lost in 24 h`,
       ),
-      check(status.anomalies === 0, `${many(status.anomalies, 'agent')} with more than twice the normal latency`),
-      check(status.unstable === 0, `${many(status.unstable, 'agent')} with unpredictable latency`),
+      check(status.anomalies === 0, `${pluralize(status.anomalies, 'agent')} with more than twice the normal latency`),
+      check(status.unstable === 0, `${pluralize(status.unstable, 'agent')} with unpredictable latency`),
       await this.#drift(),
       check(
         status.escalated === null,
-        `${many(open.open, 'open conflict')}, ${count(status.escalated?.count ?? 0)} of them critical or overdue; ${count(status.conflictsHour)} in the last hour`,
+        `${pluralize(open.open, 'open conflict')}, ${count(status.escalated?.count ?? 0)} of them critical or overdue; ${count(status.conflictsHour)} in the last hour`,
       ),
       ...escalatedLines(status, Date.now()),
       ...kpis.rows

@@ -1,7 +1,7 @@
 /** The requests and replies of the commands that operate a running mesh (`skein mesh`, `skein broadcast` and others). */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Incident, Job, MeshStatus } from '../core/index.ts';
-import type { InHand } from '../io/index.ts';
+import type { WorkInProgress } from '../io/index.ts';
 import type { Moment } from '../report.ts';
 import type { OperationPicture } from '../picture.ts';
 import type { AskOptions, MeshFigures, SectorHealth } from '../live/types.ts';
@@ -13,7 +13,7 @@ export interface Line {
 }
 
 /** One command to a mesh. `verb` selects it; the other fields are its arguments. */
-export interface DeskRequest {
+export interface MeshCommandRequest {
   readonly verb: string;
   /** The message, question or task. */
   readonly text?: string;
@@ -62,7 +62,7 @@ export interface DeskRequest {
 }
 
 /** The reply to a command. `says` holds the output lines, and `next` a suggested follow-up command. */
-export interface DeskAnswer {
+export interface MeshCommandReply {
   readonly ok: boolean;
   readonly says: readonly Line[];
   /** The result in machine-readable form. */
@@ -83,7 +83,7 @@ export interface MeshTop {
   readonly status: MeshStatus;
   readonly figures: MeshFigures;
   /** Work in progress, longest first. */
-  readonly inHand: readonly InHand[];
+  readonly inHand: readonly WorkInProgress[];
   /** Questions that wait for a person. */
   readonly asked: readonly Job[];
   readonly sectors: readonly SectorHealth[];

@@ -5,17 +5,17 @@ const AGENTS = 1_000;
 
 /** Each agent is told once, so early that 97 of 100 should be ready; so many of 100 are. */
 function round(accuracy: AccuracyCounts, seen: number, ready: number): void {
-  for (let agent = 0; agent < AGENTS; agent++) accuracy.planned(seen, 970, agent % 100 < ready);
-  accuracy.over(AGENTS);
+  for (let agent = 0; agent < AGENTS; agent++) accuracy.recordPrediction(seen, 970, agent % 100 < ready);
+  accuracy.endOperation(AGENTS);
 }
 
 test('what nobody has measured is not known, and a few answers are nothing to judge by', () => {
   const accuracy = new AccuracyCounts();
   for (let agent = 0; agent < 100; agent++) {
-    accuracy.planned(0, 970, false);
-    accuracy.near(false);
+    accuracy.recordPrediction(0, 970, false);
+    accuracy.recordPrecision(false);
   }
-  accuracy.over(AGENTS);
+  accuracy.endOperation(AGENTS);
   expect(accuracy.read()).toEqual({ near: null, coldStart: null, recovery: null });
 });
 
@@ -37,11 +37,11 @@ test('recovery is the longest row of operations in which more were late than pla
 test('operations of a few are looked at together', () => {
   const accuracy = new AccuracyCounts();
   for (let i = 0; i < 40; i++) {
-    for (let agent = 0; agent < 10; agent++) accuracy.planned(20, 970, false);
-    accuracy.over(AGENTS);
+    for (let agent = 0; agent < 10; agent++) accuracy.recordPrediction(20, 970, false);
+    accuracy.endOperation(AGENTS);
   }
   expect(accuracy.read().recovery).toBeNull();
-  for (let agent = 0; agent < 200; agent++) accuracy.planned(20, 970, true);
-  accuracy.over(AGENTS);
+  for (let agent = 0; agent < 200; agent++) accuracy.recordPrediction(20, 970, true);
+  accuracy.endOperation(AGENTS);
   expect(accuracy.read().recovery).toBe(1);
 });

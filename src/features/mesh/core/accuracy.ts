@@ -23,7 +23,7 @@ const NEAR_KEPT = 100_000;
 const COLD_COUNTS = 10;
 const COLD_SHARE = 0.95;
 /** The minimum sample size. With fewer, single agents would dominate a metric. */
-const COUNTED_MIN = 200;
+const SAMPLES_MIN = 200;
 
 /** Of `of` predictions, `held` were met. */
 interface Count {
@@ -42,13 +42,13 @@ export class AccuracyCounts {
   readonly #cold: readonly Count[] = Array.from({ length: COLD_COUNTS }, () => ({ held: 0, of: 0 }));
   readonly #round = { held: 0, of: 0, tau: 0 };
   #rounds = 0;
-  #short = 0;
-  #longest = 0;
+  #missedRounds = 0;
+  #longestMissedRun = 0;
 
   // The per-agent methods take no floating-point arguments, because each would be boxed and add garbage collection.
 
   /** Records whether a class A agent was ready within `NEAR_MS` of the predicted time. */
-  near(wasNear: boolean): void {
+  recordPrecision(wasNear: boolean): void {
     const near = this.#near;
     add(near, wasNear);
     if (near.of < NEAR_KEPT) return;
@@ -61,7 +61,7 @@ export class AccuracyCounts {
    * Records whether an agent was ready in time. `seen` is its number of earlier observations, and `tau` is the planned
    * probability of being ready, in thousandths.
    */
-  planned(seen: number, tau: number, wasReady: boolean): void {
+  recordPrediction(seen: number, tau: number, wasReady: boolean): void {
     const [cold, round] = [this.#cold[seen], this.#round];
     if (cold !== undefined) add(cold, wasReady);
     if (seen < SETTLED_AFTER) return; // a new agent's misses do not indicate a change in latency
@@ -70,22 +70,22 @@ export class AccuracyCounts {
   }
 
   /** Called when an operation ends. Small operations accumulate into one round until it has a sample for every two agents. */
-  over(agents: number): void {
+  endOperation(agents: number): void {
     const { held, of, tau: thousandths } = this.#round;
     const tau = thousandths / 1_000;
-    if (of < COUNTED_MIN || of < agents / 2) return;
+    if (of < SAMPLES_MIN || of < agents / 2) return;
     // Allow three standard deviations of binomial noise.
-    const chance = 3 * Math.sqrt((tau / of) * (1 - tau / of) * of);
-    const isShort = held < tau - 0.01 * of - chance;
-    this.#short = isShort ? this.#short + 1 : 0;
-    this.#longest = Math.max(this.#longest, this.#short);
+    const noise = 3 * Math.sqrt((tau / of) * (1 - tau / of) * of);
+    const isMissed = held < tau - 0.01 * of - noise;
+    this.#missedRounds = isMissed ? this.#missedRounds + 1 : 0;
+    this.#longestMissedRun = Math.max(this.#longestMissedRun, this.#missedRounds);
     this.#rounds += 1;
     Object.assign(this.#round, { held: 0, of: 0, tau: 0 });
   }
 
   read(): Accuracy {
     // Find the smallest observation count from which 95 % of the predictions held.
-    let coldStart = this.#cold.findLastIndex(({ of }) => of >= COUNTED_MIN) + 1;
+    let coldStart = this.#cold.findLastIndex(({ of }) => of >= SAMPLES_MIN) + 1;
     const isKnown = coldStart > 0;
     for (let from = coldStart - 1, held = 0, of = 0; from >= 0; from--) {
       held += this.#cold[from]!.held;
@@ -93,9 +93,9 @@ export class AccuracyCounts {
       if (held >= COLD_SHARE * of) coldStart = from;
     }
     return {
-      near: this.#near.of < COUNTED_MIN ? null : this.#near.held / this.#near.of,
+      near: this.#near.of < SAMPLES_MIN ? null : this.#near.held / this.#near.of,
       coldStart: isKnown ? coldStart : null,
-      recovery: this.#rounds === 0 ? null : this.#longest,
+      recovery: this.#rounds === 0 ? null : this.#longestMissedRun,
     };
   }
 }

@@ -6,7 +6,7 @@
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Random } from '../../../core/kernel/index.ts';
 import type { Context, Effects } from '../../../core/ports/index.ts';
-import { anomaliesOf, isUnstable } from './anomaly.ts';
+import { detectAnomalies, isUnstable } from './anomaly.ts';
 import { HUMAN } from './classes.ts';
 import { OFFLINE } from './registry.ts';
 import { BEAT_MS, type Region } from './region.ts';
@@ -66,8 +66,8 @@ export class AgentRecovery {
           out,
         );
       }
-    recovery.keepCounts(out);
-    const spread = recovery.spreading(now);
+    recovery.storeCounts(out);
+    const spread = recovery.detectCascade(now);
     if (spread !== null) {
       this.#region.breakers.trip('sector', spread.sector, now);
       const done = `sector isolated: failures per 5 s rose (${spread.failures.join(', ')})`;
@@ -77,11 +77,11 @@ export class AgentRecovery {
     if (recovery.open > 0 || this.#region.outages.open.length > 0) this.#hosts.checkOutages(now, out);
     this.#replaceLeads(out);
     const { agents, escalate } = recovery.due(now, random);
-    const here = agents.filter(
+    const restartable = agents.filter(
       (agent) =>
         !this.#region.quarantined.has(agent) && !this.#hosts.views[places.hostOf(places.topology.clusterOf[agent]!)]!.isLost,
     );
-    this.#restores.request(here, false, now, out);
+    this.#restores.request(restartable, false, now, out);
     if (escalate.length > 0)
       this.#region.reportIncident(
         {
@@ -99,30 +99,30 @@ export class AgentRecovery {
   #scanBatch(now: number): boolean {
     const { registry, recovery } = this.#region;
     const { clusterOf, sectorOf, classOf } = this.#region.places.topology;
-    const look = this.#progress;
-    const until = Math.min(this.#region.agents.length, look.next + SCAN_AGENTS);
-    for (; look.next < until; look.next++) {
-      const agent = this.#region.agents[look.next]!;
+    const progress = this.#progress;
+    const until = Math.min(this.#region.agents.length, progress.next + SCAN_AGENTS);
+    for (; progress.next < until; progress.next++) {
+      const agent = this.#region.agents[progress.next]!;
       const state = registry.state[agent]!;
       if (state < OFFLINE) {
-        if (recovery.open > 0) recovery.back(agent, now);
-        if (isUnstable(registry, agent)) look.unstable += 1;
+        if (recovery.open > 0) recovery.markRecovered(agent, now);
+        if (isUnstable(registry, agent)) progress.unstable += 1;
         const above = registry.impedanceMs[agent]! - registry.usualMs[agent]!;
         if (above < SPIKE_MS || classOf[agent] === HUMAN || above <= registry.usualMs[agent]!) continue;
-        look.anomalies += 1;
-        if (!anomaliesOf(this.#region.estimator, agent).includes('spike')) continue;
+        progress.anomalies += 1;
+        if (!detectAnomalies(this.#region.estimator, agent).includes('spike')) continue;
         const cluster = clusterOf[agent]!;
-        look.spikes.set(cluster, (look.spikes.get(cluster) ?? 0) + 1);
+        progress.spikes.set(cluster, (progress.spikes.get(cluster) ?? 0) + 1);
       } else if (state === OFFLINE && !recovery.isOpen(agent)) {
         const cluster = clusterOf[agent]!;
         const { heardAt, endedAt } = this.#hosts.views[this.#region.places.hostOf(cluster)]!;
         const isTalking = now - heardAt < 2 * BEAT_MS;
         // An agent that was down before this coordinator started counts as lost only once its host reports it.
-        if (!this.#region.wasHeard(agent) && (!isTalking || this.#region.isNew(agent, now))) continue;
+        if (!this.#region.hasReported(agent) && (!isTalking || this.#region.isNew(agent, now))) continue;
         const sector = sectorOf[cluster]!;
-        recovery.gone(agent, sector, now);
+        recovery.markLost(agent, sector, now);
         // Agents of a crashed or silent host are covered by the host's incident.
-        if (isTalking && now - endedAt > LOST_MS) look.gone.set(sector, (look.gone.get(sector) ?? 0) + 1);
+        if (isTalking && now - endedAt > LOST_MS) progress.gone.set(sector, (progress.gone.get(sector) ?? 0) + 1);
       }
     }
     return until === this.#region.agents.length;
@@ -156,11 +156,11 @@ export class AgentRecovery {
     const { sectorOf } = this.#region.places.topology;
     const isOwn = (where: string): boolean =>
       where.startsWith('sector') || !opened.includes(`sector/${sectorOf[Number(where.slice('cluster/'.length))]}`);
-    const told = opened.filter(isOwn);
-    if (told.length === 0) return;
-    const agents = told.reduce((sum, where) => sum + this.#agentsIn(where), 0);
-    const done = `agents send heartbeats but no answers: no new work for 30 s in ${told.slice(0, 5).join(', ')}${told.length > 5 ? ' and more' : ''}`;
-    const where = told.length === 1 ? told[0]! : 'mesh';
+    const reported = opened.filter(isOwn);
+    if (reported.length === 0) return;
+    const agents = reported.reduce((sum, where) => sum + this.#agentsIn(where), 0);
+    const done = `agents send heartbeats but no answers: no new work for 30 s in ${reported.slice(0, 5).join(', ')}${reported.length > 5 ? ' and more' : ''}`;
+    const where = reported.length === 1 ? reported[0]! : 'mesh';
     this.#region.reportIncident({ failure: 'TRANSIENT_NETWORK', where, agents, done, isolates: true }, now, out);
   }
 
@@ -172,13 +172,13 @@ export class AgentRecovery {
   }
 
   restored(data: mesh.Restored, { now, random }: Context, out: Effects): void {
-    const asked = this.#restores.take(data.id);
-    if (asked === undefined) return;
+    const request = this.#restores.take(data.id);
+    if (request === undefined) return;
     for (const agent of data.failed) this.#region.recovery.failed(agent, now, random);
     for (const [i, agent] of data.agents.entries()) {
       const context = data.context[i] ?? 0;
       // Context 0 means a fresh agent, which will be caught up.
-      if (asked.reload === true && asked.context !== 0 && context !== 0 && context !== asked.context) {
+      if (request.reload === true && request.context !== 0 && context !== 0 && context !== request.context) {
         this.#region.recovery.failed(agent, now, random); // it loaded the wrong context
         continue;
       }
@@ -186,7 +186,7 @@ export class AgentRecovery {
       this.#conflicts.stopWatching(agent);
       this.#region.release(agent, out);
       // A restart without a reload resolves no conflict.
-      if (asked.reload === true) this.#conflicts.reloaded(agent, context, now, out);
+      if (request.reload === true) this.#conflicts.reloaded(agent, context, now, out);
     }
   }
 
@@ -196,10 +196,10 @@ export class AgentRecovery {
     for (let sector = 0; sector < topology.shape.sectors; sector++) {
       if (this.#region.places.regionOf(sector) !== this.#region.me) continue;
       for (const cluster of topology.clustersOf(sector))
-        if (topology.lead[cluster]! !== -1 && !isUp(topology.lead[cluster]!) && this.#region.wasHeard(topology.lead[cluster]!))
+        if (topology.lead[cluster]! !== -1 && !isUp(topology.lead[cluster]!) && this.#region.hasReported(topology.lead[cluster]!))
           if (topology.promote(cluster, isUp)) out.measure('skein_mesh_promotions_total', 1);
       const coordinator = topology.coordinator[sector]!;
-      if (coordinator !== -1 && !isUp(coordinator) && this.#region.wasHeard(coordinator)) topology.takeOver(sector, isUp);
+      if (coordinator !== -1 && !isUp(coordinator) && this.#region.hasReported(coordinator)) topology.takeOver(sector, isUp);
     }
   }
 }

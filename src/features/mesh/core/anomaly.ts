@@ -4,7 +4,7 @@
  * estimates. "Impedance" is an agent's predicted latency, and a residual is log(measured / predicted).
  */
 import type { Estimator } from './estimator.ts';
-import { instabilityOf, type Registry } from './registry.ts';
+import { agentInstability, type Registry } from './registry.ts';
 
 /** A spike is an impedance above this multiple of the agent's usual one. */
 const SPIKE = 2;
@@ -20,7 +20,7 @@ const COORDINATED_MIN = 5;
 
 export type Anomaly = 'spike' | 'unstable';
 
-export function anomaliesOf({ registry }: Estimator, agent: number): readonly Anomaly[] {
+export function detectAnomalies({ registry }: Estimator, agent: number): readonly Anomaly[] {
   const found: Anomaly[] = [];
   if (registry.impedanceMs[agent]! > SPIKE * registry.usualMs[agent]!) found.push('spike');
   if (isUnstable(registry, agent)) found.push('unstable');
@@ -28,7 +28,7 @@ export function anomaliesOf({ registry }: Estimator, agent: number): readonly An
 }
 
 export function isUnstable({ observations, residual }: Registry, agent: number): boolean {
-  return observations[agent]! >= 20 && instabilityOf(residual, agent) > UNSTABLE_ABOVE;
+  return observations[agent]! >= 20 && agentInstability(residual, agent) > UNSTABLE_ABOVE;
 }
 
 /**

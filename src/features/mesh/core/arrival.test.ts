@@ -11,7 +11,7 @@ import {
   planArrival,
   SEND,
   SUBSTITUTED,
-  winnerOf,
+  hedgeWinner,
 } from './arrival.ts';
 import { Estimator } from './estimator.ts';
 import { Operation } from './operation.ts';
@@ -26,7 +26,7 @@ const LATE_BINDING = ['just-in-time', 'just-in-time', 'just-in-time', 'just-in-t
 function mesh(): Estimator {
   const registry = new Registry(new Topology({ sectors: 2, clustersPerSector: 1, agentsPerCluster: 4 }, [4, 0, 4, 0, 0, 0]));
   for (let agent = 0; agent < registry.size; agent++) {
-    registry.heard(agent, 0, 0);
+    registry.recordHeartbeat(agent, 0, 0);
     registry.observations[agent] = 10;
   }
   return new Estimator(registry);
@@ -134,7 +134,7 @@ test('nobody invited, nobody capable and nobody healthy are told apart', () => {
 test('an agent that is invited twice has one slot, and people have none', () => {
   expect([...planned(mesh(), { invited: Uint32Array.of(3, 3, 1) }).invited]).toEqual([3, 1]);
   const people = new Registry(new Topology({ sectors: 1, clustersPerSector: 1, agentsPerCluster: 4 }, [2, 0, 0, 0, 0, 2]));
-  for (let agent = 0; agent < 4; agent++) people.heard(agent, 0, 0);
+  for (let agent = 0; agent < 4; agent++) people.recordHeartbeat(agent, 0, 0);
   expect([...planned(new Estimator(people)).invited]).toEqual([0, 1]);
 });
 
@@ -147,9 +147,9 @@ test('a silent slot is hedged in time, one of two commits, and both sides know w
   expect(operation.hedgesDue(11_000)).toEqual([]);
   expect(operation.prepared(0, 1, 1)).toBe(true);
   expect(operation.prepared(0, 0, 1)).toBe(true);
-  const winner = winnerOf('op-1', 0, 0, 1);
+  const winner = hedgeWinner('op-1', 0, 0, 1);
   const loser = 1 - winner;
-  expect(operation.loserOf(0)).toBe(loser);
+  expect(operation.hedgeLoser(0)).toBe(loser);
   expect(operation.committed(0, loser, 11_001, 1, 0)).toBe('already-committed');
   expect(operation.committed(0, winner, 11_001, 1, 0)).toBe('counted');
   expect(operation.committed(0, winner, 11_001, 1, 0)).toBe('already-committed');
@@ -158,7 +158,7 @@ test('a silent slot is hedged in time, one of two commits, and both sides know w
 
 test('the tie goes to either side about as often', () => {
   let first = 0;
-  for (let slot = 0; slot < 1_000; slot++) if (winnerOf('op', slot, 0, 1) === 0) first += 1;
+  for (let slot = 0; slot < 1_000; slot++) if (hedgeWinner('op', slot, 0, 1) === 0) first += 1;
   expect(first).toBeGreaterThan(400);
   expect(first).toBeLessThan(600);
 });

@@ -23,7 +23,7 @@ export const HORIZON_MS = 600_000;
 const PREPARED_GRACE_MS = 20;
 
 /** A commit window at least this wide means that the caller waits for the work to finish rather than for an exact instant. */
-export const PATIENT_WINDOW_MS = 10_000;
+export const WIDE_WINDOW_MS = 10_000;
 
 /** The most slots that one agent is a standby for. A third would queue behind two others. */
 const STANDBY_FOR_MAX = 2;
@@ -88,7 +88,7 @@ export interface ArrivalPlan {
   readonly counts: Int32Array;
 }
 
-export type Planned =
+export type PlanResult =
   | { readonly ok: true; readonly plan: ArrivalPlan }
   | { readonly ok: false; readonly reason: 'target-in-the-past'; readonly lateMs: number }
   | { readonly ok: false; readonly reason: 'target-too-far'; readonly horizonMs: number }
@@ -129,7 +129,7 @@ export function feasibleShare(sketch: QuantileSketch, leadMs: number): number {
   return low / 1_000_000;
 }
 
-export function planArrival(estimator: Estimator, request: ArrivalRequest): Planned {
+export function planArrival(estimator: Estimator, request: ArrivalRequest): PlanResult {
   const { registry } = estimator;
   const { now, windowMs, treeMs = 0, units, tau, hedge = true, policy = HOLD_POLICY } = request;
   assert(units.length === CLASSES.length && tau.length === CLASSES.length, `payload and tau of ${CLASSES.length} classes`);
@@ -138,7 +138,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   if (typeof target === 'number' && target - now > HORIZON_MS)
     return { ok: false, reason: 'target-too-far', horizonMs: HORIZON_MS };
 
-  const invited = invitedOf(estimator, request);
+  const invited = invitedAgents(estimator, request);
   if (invited.length === 0 && request.needs !== undefined && request.invited === undefined)
     return { ok: false, reason: 'nobody-capable', lacking: registry.lacking(request.needs) };
   if (invited.length === 0) return { ok: false, reason: 'nobody-invited' };
@@ -158,7 +158,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   const standbyMs = new Float32Array(hedge ? slots : 0);
   const chainMs = hedge ? new Float32Array(slots) : leadMs;
   if (hedge) {
-    standbysInto(standby, invited, estimator);
+    assignStandbys(standby, invited, estimator);
     const others = new Uint32Array(slots);
     for (let slot = 0; slot < slots; slot++) others[slot] = standby[slot] === -1 ? invited[slot]! : standby[slot]!;
     estimator.leadsInto(standbyMs, others, now, units, tau.map(hedgeTau));
@@ -191,14 +191,14 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     const hasStandby = hedge && standby[slot] !== -1;
     const lead = leadMs[slot]!;
     const isLate = treeMs + lead > untilT;
-    const becomes = isDown && !hasStandby ? ABSTAIN : isLate ? LATE_JOIN : isDown ? SUBSTITUTED : SEND;
-    fate[slot] = becomes;
-    counts[becomes]! += 1;
-    if (becomes === ABSTAIN) {
+    const slotFate = isDown && !hasStandby ? ABSTAIN : isLate ? LATE_JOIN : isDown ? SUBSTITUTED : SEND;
+    fate[slot] = slotFate;
+    counts[slotFate]! += 1;
+    if (slotFate === ABSTAIN) {
       sendInMs[slot] = Infinity;
       continue;
     }
-    const canHedge = hasStandby && becomes === SEND;
+    const canHedge = hasStandby && slotFate === SEND;
     let send = treeMs;
     if (!isLate && parks[classOf[agent]!] === 0) send = Math.max(treeMs, untilT - (canHedge ? chainMs[slot]! : lead));
     sendInMs[slot] = send;
@@ -212,7 +212,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     // The plan is still usable if agents that are instructed at once can commit within the window after T.
     if (earliest > at + windowMs) return { ok: false, reason: 'target-too-soon', earliest, share: 0.95 };
   }
-  const order = inOrder(sendInMs, Math.max(untilT, treeMs));
+  const order = sortSlotsByTime(sendInMs, Math.max(untilT, treeMs));
   return { ok: true, plan: { now, target: at, windowMs, invited, fate, leadMs, sendInMs, standby, hedgeInMs, order, counts } };
 }
 
@@ -225,7 +225,7 @@ export function ownTarget(plan: ArrivalPlan, slot: number): number {
  * Picks which one commits when an agent and its standby are both prepared. A hash gives the same answer on every host and spreads
  * the load evenly.
  */
-export function winnerOf(operation: string, slot: number, agent: number, standby: number): number {
+export function hedgeWinner(operation: string, slot: number, agent: number, standby: number): number {
   let hash = slot ^ 0x9e3779b9;
   for (let i = 0; i < operation.length; i++) hash = Math.imul(hash ^ operation.charCodeAt(i), 0x01000193);
   return ((hash ^ (hash >>> 15)) & 1) === 0 ? agent : standby;
@@ -236,17 +236,17 @@ function hedgeTau(tau: number): number {
   return Math.min(tau, 0.95);
 }
 
-function invitedOf({ registry }: Estimator, { invited, needs }: ArrivalRequest): Uint32Array {
+function invitedAgents({ registry }: Estimator, { invited, needs }: ArrivalRequest): Uint32Array {
   if (invited !== undefined) {
     for (const agent of invited) if (agent >= registry.size) assert(false, `agent ${agent} of ${registry.size} was invited`);
     const known = marksFor(registry.size);
-    let isOnce = true;
+    let isUnique = true;
     for (const agent of invited) {
-      if (known[agent] === 1) isOnce = false;
+      if (known[agent] === 1) isUnique = false;
       known[agent] = 1;
     }
     for (const agent of invited) known[agent] = 0;
-    return isOnce ? invited : Uint32Array.from(new Set(invited));
+    return isUnique ? invited : Uint32Array.from(new Set(invited));
   }
   const { classOf } = registry.topology;
   if (needs !== undefined) return Uint32Array.from(registry.capable(needs).filter((agent) => classOf[agent] !== HUMAN));
@@ -261,14 +261,14 @@ function marksFor(agents: number): Uint8Array {
 }
 
 /** Assigns standbys. A healthy agent covers one slot, or two if no other is free, so that many late slots do not overload it. */
-function standbysInto(standby: Int32Array, invited: Uint32Array, { registry }: Estimator): void {
+function assignStandbys(standby: Int32Array, invited: Uint32Array, { registry }: Estimator): void {
   const { state, topology } = registry;
   const taken = marksFor(registry.size); // the number of slots that each agent covers
   const isFree = (agent: number): boolean => taken[agent] === 0 && state[agent] === ACTIVE;
-  const isHalfFree = (agent: number): boolean => taken[agent]! < STANDBY_FOR_MAX && state[agent] === ACTIVE;
+  const hasCapacity = (agent: number): boolean => taken[agent]! < STANDBY_FOR_MAX && state[agent] === ACTIVE;
   for (let slot = 0; slot < invited.length; slot++) {
     let other = topology.standbyOf(invited[slot]!, isFree);
-    if (other === -1) other = topology.standbyOf(invited[slot]!, isHalfFree);
+    if (other === -1) other = topology.standbyOf(invited[slot]!, hasCapacity);
     if (other === -1) continue;
     taken[other]! += 1;
     standby[slot] = other;
@@ -280,7 +280,7 @@ function standbysInto(standby: Int32Array, invited: Uint32Array, { registry }: E
  * Returns the slots whose time is at most `untilMs`, ordered by time. It is a counting sort with 1 ms buckets, because 10 ms
  * buckets would send 5 ms too early on average.
  */
-export function inOrder(timesMs: Float32Array, untilMs: number): Uint32Array {
+export function sortSlotsByTime(timesMs: Float32Array, untilMs: number): Uint32Array {
   const next = new Int32Array(Math.ceil(untilMs) + 2);
   for (let slot = 0; slot < timesMs.length; slot++) if (timesMs[slot]! <= untilMs) next[timesMs[slot]! | 0]! += 1;
   let before = 0;

@@ -10,7 +10,7 @@ import { type BreakerRules, type BreakerState, CircuitBreaker } from '../../../c
 import type { Topology } from './topology.ts';
 
 /** An open breaker admits probes after 30 s and evaluates them for 60 s. If it opens again, it waits 60 s. */
-const WAITS = {
+const TIMING = {
   windowMs: 60_000,
   buckets: 12,
   openMs: 30_000,
@@ -19,8 +19,8 @@ const WAITS = {
   consecutiveMax: null,
 } as const;
 /** The rates correspond to more than 5 failures in a cluster of 30, and more than 50 in a sector of 300. */
-export const CLUSTER: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
-export const SECTOR: BreakerRules = { ...WAITS, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
+export const CLUSTER: BreakerRules = { ...TIMING, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
+export const SECTOR: BreakerRules = { ...TIMING, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
 
 /** The mesh's breaker is open while more than a tenth of the sectors are isolated. A single sector never opens it. */
 export function isMeshOpen(openSectors: number, sectors: number): boolean {
@@ -45,8 +45,8 @@ export class Breakers {
     if (done + failed === 0) return [];
     const sector = this.#topology.sectorOf[cluster]!;
     const opened: string[] = [];
-    if (opens(breakerOf(this.#clusters, cluster, CLUSTER, failed), done, failed, now)) opened.push(`cluster/${cluster}`);
-    if (opens(breakerOf(this.#sectors, sector, SECTOR, failed), done, failed, now)) opened.push(`sector/${sector}`);
+    if (recordOutcomes(ensureBreaker(this.#clusters, cluster, CLUSTER, failed), done, failed, now)) opened.push(`cluster/${cluster}`);
+    if (recordOutcomes(ensureBreaker(this.#sectors, sector, SECTOR, failed), done, failed, now)) opened.push(`sector/${sector}`);
     return opened;
   }
 
@@ -59,11 +59,11 @@ export class Breakers {
   }
 
   openSectors(now: number): readonly number[] {
-    return openOf(this.#sectors, now);
+    return listOpenBreakers(this.#sectors, now);
   }
 
   openClusters(now: number): readonly number[] {
-    return openOf(this.#clusters, now);
+    return listOpenBreakers(this.#clusters, now);
   }
 
   /** Returns how many agents of a cluster may get work: all, none, or a few that probe whether it has recovered. */
@@ -81,16 +81,16 @@ export class Breakers {
     const known = new Map<number, boolean>();
     return (agent) => {
       const cluster = clusterOf[agent]!;
-      const is = known.get(cluster) ?? this.admitted(cluster, now) > 0;
-      known.set(cluster, is);
-      return is;
+      const isRoutable = known.get(cluster) ?? this.admitted(cluster, now) > 0;
+      known.set(cluster, isRoutable);
+      return isRoutable;
     };
   }
 
   /** Opens a breaker on an operator's request, or because a failure is spreading. */
   trip(level: 'cluster' | 'sector', number: number, now: number): void {
-    if (level === 'cluster') breakerOf(this.#clusters, number, CLUSTER, 1)!.trip(now);
-    else breakerOf(this.#sectors, number, SECTOR, 1)!.trip(now);
+    if (level === 'cluster') ensureBreaker(this.#clusters, number, CLUSTER, 1)!.trip(now);
+    else ensureBreaker(this.#sectors, number, SECTOR, 1)!.trip(now);
   }
 
   reset(level: 'cluster' | 'sector', number: number, now: number): void {
@@ -99,7 +99,7 @@ export class Breakers {
 }
 
 /** Reports the outcomes to a breaker. Returns true if that opened a closed breaker. */
-export function opens(breaker: CircuitBreaker | null, done: number, failed: number, now: number): boolean {
+export function recordOutcomes(breaker: CircuitBreaker | null, done: number, failed: number, now: number): boolean {
   if (breaker === null) return false;
   const wasClosed = breaker.state(now) === 'closed';
   for (let i = 0; i < done + failed; i++) {
@@ -111,13 +111,13 @@ export function opens(breaker: CircuitBreaker | null, done: number, failed: numb
 }
 
 /** Returns the breaker, creating it at the first failure. Returns null if there has been no failure yet. */
-function breakerOf(of: Map<number, CircuitBreaker>, number: number, rules: BreakerRules, failed: number): CircuitBreaker | null {
-  let breaker = of.get(number) ?? null;
-  if (breaker === null && failed > 0) of.set(number, (breaker = new CircuitBreaker(rules)));
+function ensureBreaker(byNumber: Map<number, CircuitBreaker>, number: number, rules: BreakerRules, failed: number): CircuitBreaker | null {
+  let breaker = byNumber.get(number) ?? null;
+  if (breaker === null && failed > 0) byNumber.set(number, (breaker = new CircuitBreaker(rules)));
   return breaker;
 }
 
-function openOf(breakers: Map<number, CircuitBreaker>, now: number): readonly number[] {
+function listOpenBreakers(breakers: Map<number, CircuitBreaker>, now: number): readonly number[] {
   const open: number[] = [];
   for (const [number, breaker] of breakers) if (breaker.state(now) === 'open') open.push(number);
   return open.toSorted((a, b) => a - b);

@@ -19,13 +19,13 @@ export const CLASS_COUNTS: readonly number[] = [10_000, 8_000, 5_000, 2_000, 3_0
  */
 export const PRIOR_FORWARD_MS: readonly number[] = [10, 75, 150, 250, 200, 2_000];
 export const PRIOR_SERVICE_MS: readonly number[] = [15, 75, 300, 150, 225, 600_000];
-/** The service time that each payload unit adds, as a share of the time for an empty payload. See `unitsOf` for the units. */
+/** The service time that each payload unit adds, as a share of the time for an empty payload. See `payloadUnits` for the units. */
 export const PRIOR_UNIT_SHARE: readonly number[] = [0.5, 0.5, 0.5, 0.001, 0.5, 0.5];
 /** Fixed service times by class: the baseline of the arrival benchmark. */
-export const SEED_SERVICE_MS: readonly number[] = [10, 50, 200, 100, 150, 60_000];
+export const BASELINE_SERVICE_MS: readonly number[] = [10, 50, 200, 100, 150, 60_000];
 
 /** Returns the payload size for each class: prompt tokens for class D, and the abstract `weight` for all others. */
-export function unitsOf({ weight = 0, tokens = 0 }: { readonly weight?: number; readonly tokens?: number }): readonly number[] {
+export function payloadUnits({ weight = 0, tokens = 0 }: { readonly weight?: number; readonly tokens?: number }): readonly number[] {
   return CLASSES.map((each) => (each === 'D' ? tokens : weight));
 }
 
@@ -33,6 +33,6 @@ export function unitsOf({ weight = 0, tokens = 0 }: { readonly weight?: number; 
 const IMPEDANCE_MS_MAX: readonly number[] = [20, 150, 300, 500, 10_000];
 
 /** The class of a member whose delay plus processing time has been measured. */
-export function classOfImpedance(impedanceMs: number): ImpedanceClass {
+export function classifyImpedance(impedanceMs: number): ImpedanceClass {
   return CLASSES[IMPEDANCE_MS_MAX.findIndex((most) => impedanceMs <= most)] ?? 'F';
 }

@@ -20,10 +20,10 @@ export interface ClockEstimate {
   readonly boundMs: number;
 }
 
-export type Heard = 'kept' | 'jumped' | 'impossible';
+export type ExchangeResult = 'kept' | 'jumped' | 'impossible';
 
 export const DRIFT_PPM = 200; // an uncompensated crystal; a disciplined clock claims a smaller bound itself
-const KEPT = 8; // recent exchanges: 40 s of history at one every 5 s
+const SAMPLES_KEPT = 8; // recent exchanges: 40 s of history at one every 5 s
 /** The smallest bound, since software cannot read a clock more precisely. It also applies to a claimed bound of 0. */
 export const BOUND_MIN_MS = 0.05;
 /** A one-way delay sample is used only if the clock's error bound is at most a quarter of it. */
@@ -42,7 +42,7 @@ export class ClockBound {
    * Adds an exchange. Returns `jumped` if it contradicts the earlier samples, which are then discarded, and `impossible` if its
    * timestamps are inconsistent.
    */
-  hear(exchange: Exchange): Heard {
+  addExchange(exchange: Exchange): ExchangeResult {
     const trip = exchange.returned - exchange.sent - (exchange.answered - exchange.received);
     if (!(trip >= 0) || !(exchange.answered >= exchange.received) || trip === Infinity) return 'impossible';
     const offsetMs = (exchange.received - exchange.sent + (exchange.answered - exchange.returned)) / 2;
@@ -53,7 +53,7 @@ export class ClockBound {
       return 'jumped';
     }
     this.#samples.push(sample);
-    if (this.#samples.length > KEPT) this.#samples.shift();
+    if (this.#samples.length > SAMPLES_KEPT) this.#samples.shift();
     return 'kept';
   }
 

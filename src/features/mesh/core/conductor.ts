@@ -13,11 +13,11 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
-import { HORIZON_MS, PATIENT_WINDOW_MS } from './arrival.ts';
-import { CLASSES, HUMAN, PRIOR_SERVICE_MS, PRIOR_UNIT_SHARE, unitsOf } from './classes.ts';
+import { HORIZON_MS, WIDE_WINDOW_MS } from './arrival.ts';
+import { CLASSES, HUMAN, PRIOR_SERVICE_MS, PRIOR_UNIT_SHARE, payloadUnits } from './classes.ts';
 import { criticalTau } from './estimator.ts';
 import { allowedIn, type Mode, RESTRICTIONS } from './modes.ts';
-import type { Places } from './places.ts';
+import type { MeshPlacement } from './places.ts';
 import { decideBeforeT, type QuorumRule, trinaryQuorum } from './quorum.ts';
 import { decisionMs, isTwoPhase, REPORT_MS, sumOfOutcomes } from './two-phase.ts';
 
@@ -36,16 +36,16 @@ const LATE_COST = 32;
 const DECIDE_EARLY = 15;
 const ANSWERS_MAX = 32;
 /** The most extra time that is granted because the conductor's own timer fired late. */
-const EXCUSED_MS_MAX = 2_000;
+const LATENESS_MS_MAX = 2_000;
 /** The least upper limit for an automatic T. The phases of a wave have timeouts of 1 or 2 s, which a busy machine cannot meet. */
 const LEVEL_MS_MAX = 5_000;
 /** The factor by which `#lateMs` decays at each timer. */
-const LATE_KEPT = 0.8;
+const LATENESS_DECAY = 0.8;
 /** A coordinator's time to plan and instruct each agent beyond the first `PLANNED_AT_ONCE`. It is added to T. */
 const PLANNING_MS = 0.003;
 const PLANNED_AT_ONCE = 10_000;
 /** The longest wait for a coordinator's first tally when T is far away. */
-const HEARD_MS_MAX = 500;
+const FIRST_TALLY_MS_MAX = 500;
 /** With a given T, the decision to commit is made at most this long before its deadline. */
 const DECIDE_WITHIN_MS = 1_000;
 /** With an automatic T, the minimum time to wait for the slowest prepares once the quorum is reached. */
@@ -72,7 +72,7 @@ interface Strategy {
 }
 
 /** The state of the phase in progress. */
-interface Current {
+interface PhaseState {
   readonly id: string;
   readonly rule: PhaseRule;
   readonly began: Millis;
@@ -109,14 +109,14 @@ interface Run {
   readonly answers: Map<string, { count: number; example: number }>;
   /** Advice for the user on each phase that failed. */
   readonly advice: string[];
-  current: Current | null;
+  current: PhaseState | null;
   /** In a pipeline, the previous stage's answer. */
   carried: string | null;
 }
 
 /** What the conductor needs to know about the mesh. The actor that owns the conductor provides it. */
-export interface View {
-  readonly places: Places;
+export interface ConductorView {
+  readonly places: MeshPlacement;
   /** The owner's coordinator number, or -1 if it is not a coordinator. Messages to itself are never lost. */
   readonly own: number;
   /** The coordinators that it conducts. Only those in `alive` are instructed. */
@@ -137,7 +137,7 @@ export interface View {
 }
 
 export class Conductor {
-  readonly #view: View;
+  readonly #view: ConductorView;
   readonly #runs = new Map<string, Run>();
   readonly #waiting: { readonly begin: mesh.Begin; readonly asker: string; readonly until: Millis }[] = [];
   lastCascadeAt: Millis | null = null;
@@ -146,7 +146,7 @@ export class Conductor {
   /** Operations finished since the actor started. */
   readonly counts: { done: number; failed: number } = { done: 0, failed: 0 };
 
-  constructor(view: View) {
+  constructor(view: ConductorView) {
     this.#view = view;
   }
 
@@ -160,39 +160,39 @@ export class Conductor {
       operation: begin.operation,
       phase: current?.rule.name ?? '',
       target: current?.target ?? 0,
-      ready: current === null ? 0 : sumOf(current).ready,
+      ready: current === null ? 0 : sumTallies(current).ready,
     }));
   }
 
   load(value: Json, now: Millis, out: Effects): void {
     const { operation } = value as { operation: string; asker: string };
-    this.#cutOff.set(operation, value as { operation: string; asker: string });
+    this.#interrupted.set(operation, value as { operation: string; asker: string });
     out.timer(`cut/${operation}`, now);
   }
-  readonly #cutOff = new Map<string, { readonly operation: string; readonly asker: string }>();
+  readonly #interrupted = new Map<string, { readonly operation: string; readonly asker: string }>();
 
   /**
    * Starts, queues or rejects an operation. The result is sent to the caller's address. A queued operation is rejected at
    * `until`.
    */
-  begin(begin: mesh.Begin, asker: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
+  begin(begin: mesh.Begin, caller: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
     const { operation } = begin;
-    if (this.#isUnderWay(operation))
-      return this.#refuse(begin, asker, `operation ${operation} is already running; wait for its result or use a new id`, out);
-    const refusal = this.#view.regions(now).alive.length === 0 ? 'waits' : this.#refusal(begin, now);
+    if (this.#isPending(operation))
+      return this.#refuse(begin, caller, `operation ${operation} is already running; wait for its result or use a new id`, out);
+    const refusal = this.#view.regions(now).alive.length === 0 ? 'waits' : this.#checkAdmission(begin, now);
     if (refusal === 'waits' || (refusal === null && this.#isFull(begin))) {
       if (this.#waiting.length >= WAITING_MAX)
-        return this.#refuse(begin, asker, `${WAITING_MAX} operations are already queued; try again later`, out);
-      this.#waiting.push({ begin, asker, until });
+        return this.#refuse(begin, caller, `${WAITING_MAX} operations are already queued; try again later`, out);
+      this.#waiting.push({ begin, asker: caller, until });
       if (until < Infinity) out.timer(`wait/${operation}`, until);
       return;
     }
-    if (refusal !== null) return this.#refuse(begin, asker, refusal, out);
+    if (refusal !== null) return this.#refuse(begin, caller, refusal, out);
     const run: Run = {
       begin,
-      asker,
+      asker: caller,
       startedAt: now,
-      strategy: strategyOf(begin),
+      strategy: resolveStrategy(begin),
       phases: [],
       answers: new Map(),
       advice: [],
@@ -200,37 +200,37 @@ export class Conductor {
       carried: null,
     };
     this.#runs.set(operation, run);
-    out.put('run', operation, { operation, asker });
+    out.put('run', operation, { operation, asker: caller });
     this.#startPhase(run, now, out);
   }
 
   #isFull(begin: mesh.Begin): boolean {
-    const alike = [...this.#runs.values()].filter((run) => isTask(run.begin) === isTask(begin)).length;
-    return alike >= (isTask(begin) ? TASKS_MAX : RUNS_MAX);
+    const sameKind = [...this.#runs.values()].filter((run) => isTask(run.begin) === isTask(begin)).length;
+    return sameKind >= (isTask(begin) ? TASKS_MAX : RUNS_MAX);
   }
 
-  #isUnderWay(operation: string): boolean {
+  #isPending(operation: string): boolean {
     return this.#runs.has(operation) || this.#waiting.some((each) => each.begin.operation === operation);
   }
 
   /** Retries the queued operations in order. Call it when the mesh's mode improves or capacity frees up. */
-  takeUp(now: Millis, out: Effects): void {
+  startQueued(now: Millis, out: Effects): void {
     // Queued operations stay queued if the mesh has become less healthy; they are not rejected.
     if (this.#view.isFrozen('mesh') || this.#view.regions(now).alive.length === 0) return;
     for (const waiting of this.#waiting.splice(0))
-      if (this.#refusal(waiting.begin, now) === null || this.#view.mode() === 'FULL')
+      if (this.#checkAdmission(waiting.begin, now) === null || this.#view.mode() === 'FULL')
         this.begin(waiting.begin, waiting.asker, now, out, waiting.until);
       else this.#waiting.push(waiting);
   }
 
   /** Rejects a queued operation whose caller has stopped waiting, since it would otherwise run unobserved. */
-  #giveUp(operation: string, out: Effects): void {
+  #expireQueued(operation: string, out: Effects): void {
     const at = this.#waiting.findIndex(({ begin }) => begin.operation === operation);
-    const [given] = at === -1 ? [] : this.#waiting.splice(at, 1);
-    if (given === undefined) return; // it has already started
+    const [expired] = at === -1 ? [] : this.#waiting.splice(at, 1);
+    if (expired === undefined) return; // it has already started
     const mode = this.#view.mode();
     const { scatterMax } = RESTRICTIONS[mode];
-    const isLarge = sizeOf(given.begin.where ?? {}, given.begin, this.#view.places) > scatterMax;
+    const isLarge = estimateAgentCount(expired.begin.where ?? {}, expired.begin, this.#view.places) > scatterMax;
     const urgent = isLarge
       ? `address at most ${scatterMax} agents with a higher priority (--to sector/3 --priority 2)`
       : 'raise the priority (--priority 2)';
@@ -238,75 +238,75 @@ export class Conductor {
       mode === 'FULL'
         ? `${this.#runs.size} operations are already running; try again later`
         : `the operation could not start in mode ${mode}: run \`skein heal\`, or ${urgent}`;
-    this.#refuse(given.begin, given.asker, why, out);
+    this.#refuse(expired.begin, expired.asker, why, out);
   }
 
   tally(tally: mesh.Tally, now: Millis, out: Effects): void {
-    const run = this.#runs.get(runIdOf(tally.operation));
+    const run = this.#runs.get(parseOperationId(tally.operation));
     const current = run?.current;
     if (run === undefined || current?.id !== tally.operation) return;
     const key = `${tally.coordinator}/${tally.by}`;
     const known = current.tallies.get(key);
     if (known !== undefined && known.sequence >= tally.sequence) return;
-    const offset = this.#on(tally.by, 0, now);
+    const offset = this.#toCoordinatorTime(tally.by, 0, now);
     // A tally with an old epoch means that the coordinator missed a change of T, so its commits do not count. Resend the change
     // if there is still time.
     const isOld = tally.epoch < current.epoch;
     if (isOld && tally.by !== this.#view.own && now < current.target && now >= current.turnedAt + 2 * this.#view.places.treeMs)
-      this.#turn(current, 'SLIDE', now, out);
+      this.#broadcastDecision(current, 'SLIDE', now, out);
     const committed = isOld ? 0 : tally.committed;
     const [readyAt, heardAt] = [tally.ready_at - offset, tally.heard_at - offset];
     current.tallies.set(key, { ...tally, committed, ready_at: readyAt, heard_at: heardAt });
-    if (run.begin.timing !== undefined) return this.#follow(run, current, now, out);
-    const sum = sumOf(current);
+    if (run.begin.timing !== undefined) return this.#advanceTimed(run, current, now, out);
+    const sum = sumTallies(current);
     const { invited, abstained } = sum;
     // End the phase early if every agent is accounted for. Before T, that is only the case if all have abstained.
-    const isAll =
+    const isComplete =
       current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
-    if (isAll && [...current.asked.keys()].every((region) => heardOf(current, region))) this.#endPhase(run, current, now, out);
+    if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region))) this.#endPhase(run, current, now, out);
   }
 
   /** Handles the timers `run/<id>` (a phase), `cut/<id>` (interrupted by a restart) and `wait/<id>` (queue timeout). */
   timer(key: string, now: Millis, out: Effects): void {
     const id = key.slice(key.indexOf('/') + 1);
-    if (key.startsWith('wait/')) return this.#giveUp(id, out);
-    const cut = this.#cutOff.get(id);
-    if (key.startsWith('cut/') && cut !== undefined) {
-      this.#cutOff.delete(id);
+    if (key.startsWith('wait/')) return this.#expireQueued(id, out);
+    const interrupted = this.#interrupted.get(id);
+    if (key.startsWith('cut/') && interrupted !== undefined) {
+      this.#interrupted.delete(id);
       const why =
         'the orchestrator restarted during the operation; some agents may have committed, so check before you retry with a new id';
-      return this.#say(id, cut.asker, { status: 'ABORTED', why, tookMs: 0 }, out);
+      return this.#sendResult(id, interrupted.asker, { status: 'ABORTED', why, tookMs: 0 }, out);
     }
     const run = this.#runs.get(id);
     if (run?.current === null || run === undefined) return;
     const { current } = run;
     // An integer, because T is stored.
-    this.#lateMs = Math.max(Math.min(now - current.wakes, EXCUSED_MS_MAX), Math.floor(LATE_KEPT * this.#lateMs));
+    this.#lateMs = Math.max(Math.min(now - current.wakes, LATENESS_MS_MAX), Math.floor(LATENESS_DECAY * this.#lateMs));
     switch (current.stage) {
       case 'vote':
       case 'await':
-        return this.#follow(run, current, now, out);
+        return this.#advanceTimed(run, current, now, out);
       case 'hear':
-        return this.#hear(run, current, now, out);
+        return this.#checkFirstTallies(run, current, now, out);
       case 'decide':
         return this.#decide(run, current, now, out);
       case 'gather': {
         // A coordinator with missing reports asks its hosts again and extends `heard_at`, so wait until then.
-        const heardAt = sumOf(current).heardAt + 2 * this.#view.places.treeMs;
+        const heardAt = sumTallies(current).heardAt + 2 * this.#view.places.treeMs;
         if (heardAt > current.due && now < heardAt) {
           current.due = heardAt;
           return this.#wake(run, current, heardAt, out);
         }
-        if (quorumOf(current).decision === 'PROCEED') return this.#endPhase(run, current, now, out);
+        if (finalQuorum(current).decision === 'PROCEED') return this.#endPhase(run, current, now, out);
         // Prepared agents do commit, but a busy machine reports it late. Wait for those reports until the phase times out.
         const until = current.began + current.rule.timeoutMs;
-        if (sumOf(current).unheard > 0 && now < until)
+        if (sumTallies(current).unheard > 0 && now < until)
           return this.#wake(run, current, Math.min(until, now + 2 * this.#view.places.treeMs), out);
         // If this timer was late, the last tallies may still be in the inbox. Wait once more before declaring too few commits.
         if (current.isExcused || now >= until) return this.#endPhase(run, current, now, out);
         current.isExcused = true;
         const patience = Math.max(now - current.due, 2 * this.#view.places.treeMs);
-        this.#wake(run, current, now + Math.min(patience, EXCUSED_MS_MAX), out);
+        this.#wake(run, current, now + Math.min(patience, LATENESS_MS_MAX), out);
       }
     }
   }
@@ -314,7 +314,7 @@ export class Conductor {
   // ---- admission ----------------------------------------------------------------------------------------------------
 
   /** Returns why the operation is rejected, `'waits'` if it must be queued, or null if it may start. */
-  #refusal(begin: mesh.Begin, now: Millis): string | null {
+  #checkAdmission(begin: mesh.Begin, now: Millis): string | null {
     const { target, where = {}, priority = 1, approved_by: approvedBy = null, window_ms: windowMs } = begin;
     if (this.#view.isFrozen('mesh'))
       return 'the mesh is frozen: run `skein mesh thaw`, or `skein resume halt/N` if it was halted';
@@ -326,12 +326,12 @@ export class Conductor {
     if (target !== undefined && target - now > HORIZON_MS)
       return `the target time is ${Math.round((target - now) / 60_000)} minutes away; the maximum is ${HORIZON_MS / 60_000}`;
     if (windowMs === 0) return 'the window must be at least 1 ms';
-    const senseless = senselessIn(begin) ?? this.#unknownIn(begin);
-    if (senseless !== null) return senseless;
+    const optionError = strategyOptionError(begin) ?? this.#unknownCapabilityError(begin);
+    if (optionError !== null) return optionError;
     const { classOf } = this.#view.places.topology;
     if (where.classes?.includes('F') === true || where.agents?.some((agent) => classOf[agent] === HUMAN) === true)
       return 'class F agents are people and cannot join timed operations; ask one with `skein delegate "..." --capability judgment`';
-    const agents = sizeOf(where, begin, this.#view.places);
+    const agents = estimateAgentCount(where, begin, this.#view.places);
     if (
       RESTRICTIONS[this.#view.mode()].healthySectorsOnly &&
       where.sectors === undefined &&
@@ -346,7 +346,7 @@ export class Conductor {
   }
 
   /** Returns an error if the operation needs a capability that no agent class has, otherwise null. */
-  #unknownIn({ needs = [], stages = [] }: mesh.Begin): string | null {
+  #unknownCapabilityError({ needs = [], stages = [] }: mesh.Begin): string | null {
     const known = new Set(this.#view.places.skills.flatMap((each) => each.map(({ capability }) => capability)));
     const unknown = [...needs, ...stages.flat()].find(({ capability }) => !known.has(capability));
     return unknown === undefined
@@ -354,8 +354,8 @@ export class Conductor {
       : `no agent has the capability ${unknown.capability}; available: ${[...known].join(', ')}`;
   }
 
-  #refuse({ operation }: mesh.Begin, asker: string, why: string, out: Effects): void {
-    this.#say(operation, asker, { status: 'REFUSED', why, tookMs: 0 }, out);
+  #refuse({ operation }: mesh.Begin, caller: string, why: string, out: Effects): void {
+    this.#sendResult(operation, caller, { status: 'REFUSED', why, tookMs: 0 }, out);
   }
 
   // ---- one phase ----------------------------------------------------------------------------------------------------
@@ -372,8 +372,8 @@ export class Conductor {
         ? { ...rule.where, sectors: [...this.#view.healthySectors(now)] }
         : rule.where;
     const { weight = 0, tokens = 0 } = begin;
-    const isFree = begin.target === undefined && begin.timeout_ms === undefined;
-    const most = isFree ? Math.max(timeoutMs, LEVEL_MS_MAX) + this.#planningMs(rule.where, begin) : timeoutMs;
+    const hasNoDeadline = begin.target === undefined && begin.timeout_ms === undefined;
+    const most = hasNoDeadline ? Math.max(timeoutMs, LEVEL_MS_MAX) + this.#planningMs(rule.where, begin) : timeoutMs;
     const { timing, hedge } = begin;
     const deadline = now + rule.timeoutMs + 2 * this.#decisionLead(rule);
     const target =
@@ -398,10 +398,10 @@ export class Conductor {
       ...(hedge === undefined ? {} : { hedge }),
     };
     const { alive, silent } = this.#view.regions(now);
-    const samples = this.#samples(order, alive);
-    const current: Current = {
+    const samples = this.#sampleSizes(order, alive);
+    const current: PhaseState = {
       id,
-      rule: isFree ? { ...rule, timeoutMs: Math.max(rule.timeoutMs, 2 * (target - now)) } : rule,
+      rule: hasNoDeadline ? { ...rule, timeoutMs: Math.max(rule.timeoutMs, 2 * (target - now)) } : rule,
       began: now,
       order,
       tallies: new Map(),
@@ -432,7 +432,7 @@ export class Conductor {
       return this.#wake(run, current, Math.max(now + 1, current.due - DECIDE_WITHIN_MS), out);
     }
     // A coordinator that has sent no tally by then is presumed lost. If T is closer than that, there is no time to fail over.
-    const patience = Math.max(4 * treeMs, Math.min((target - now) / 3, HEARD_MS_MAX)) + this.#planningMs(where, begin);
+    const patience = Math.max(4 * treeMs, Math.min((target - now) / 3, FIRST_TALLY_MS_MAX)) + this.#planningMs(where, begin);
     this.#wake(run, current, Math.min(now + Math.floor(patience), this.#decideAt(current)), out);
   }
 
@@ -440,10 +440,10 @@ export class Conductor {
    * Maps each coordinator to instruct to its share of the sample, or to null if there is no sample. A sample of one goes to the
    * coordinator with the best agent, and larger ones are spread evenly.
    */
-  #samples({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
+  #sampleSizes({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
     const { sample } = where;
     if (sample === undefined) return new Map(alive.map((region) => [region, null]));
-    const concerned = this.#concerned(where, alive);
+    const concerned = this.#targetedRegions(where, alive);
     const best = needs?.[0] === undefined ? -1 : this.#view.best(needs[0].capability);
     if (sample === 1) return new Map([[concerned.includes(best) ? best : concerned[0]!, 1]]);
     const count = (i: number): number => Math.floor(sample / concerned.length) + (i < sample % concerned.length ? 1 : 0);
@@ -451,11 +451,11 @@ export class Conductor {
   }
 
   /** Returns the live coordinators that have a targeted agent, or all of them if none does. */
-  #concerned({ sectors, clusters = [], agents = [] }: mesh.Where, alive: readonly number[]): readonly number[] {
+  #targetedRegions({ sectors, clusters = [], agents = [] }: mesh.Where, alive: readonly number[]): readonly number[] {
     const { places } = this.#view;
     const { clusterOf, sectorOf } = places.topology;
-    const meant = sectors ?? [...clusters, ...agents.map((agent) => clusterOf[agent]!)].map((cluster) => sectorOf[cluster]!);
-    const concerned = alive.filter((region) => meant.some((sector) => places.regionOf(sector) === region));
+    const targetSectors = sectors ?? [...clusters, ...agents.map((agent) => clusterOf[agent]!)].map((cluster) => sectorOf[cluster]!);
+    const concerned = alive.filter((region) => targetSectors.some((sector) => places.regionOf(sector) === region));
     return concerned.length === 0 ? alive : concerned;
   }
 
@@ -464,7 +464,7 @@ export class Conductor {
     for (const region of regions)
       out.send({
         contract: mesh.InstructIntent,
-        data: { ...order, target: this.#on(region, order.target, now) },
+        data: { ...order, target: this.#toCoordinatorTime(region, order.target, now) },
         audience: layout.regions[region]!,
         subject: '', // the operation id is in the data
         priority: Math.max(2, order.priority) as 2 | 3,
@@ -472,7 +472,7 @@ export class Conductor {
   }
 
   /** Converts a local time to a coordinator's clock. */
-  #on(region: number, at: Millis, now: Millis): Millis {
+  #toCoordinatorTime(region: number, at: Millis, now: Millis): Millis {
     return Math.round(at + this.#view.offsetMs(region, now));
   }
 
@@ -482,15 +482,15 @@ export class Conductor {
    */
   #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, most: Millis): Millis {
     const { where } = rule;
-    const isPatient = rule.windowMs >= PATIENT_WINDOW_MS; // agents that are ready after T count too
-    const share = (begin.share ?? (isPatient ? PATIENT_SHARE : rule.minimum)) / 1_000;
+    const isWideWindow = rule.windowMs >= WIDE_WINDOW_MS; // agents that are ready after T count too
+    const share = (begin.share ?? (isWideWindow ? WIDE_WINDOW_SHARE : rule.minimum)) / 1_000;
     const classes = CLASSES.flatMap((each, i) => ((where.classes?.includes(each) ?? i !== HUMAN) ? [i] : []));
     // Some agents exceed their predicted lead, so plan for a larger share than is required.
     const sectors = where.classes === undefined ? where.sectors : undefined;
     const measured = this.#view.leadMs(classes, sectors, Math.min(share + 0.6 * (1 - share), 0.999));
-    const heavier = (each: number): number => PRIOR_SERVICE_MS[each]! * PRIOR_UNIT_SHARE[each]! * unitsOf(begin)[each]!;
+    const payloadMs = (each: number): number => PRIOR_SERVICE_MS[each]! * PRIOR_UNIT_SHARE[each]! * payloadUnits(begin)[each]!;
     const lead =
-      (measured ?? Math.max(...classes.map((each) => 3 * PRIOR_SERVICE_MS[each]!))) + Math.max(...classes.map(heavier));
+      (measured ?? Math.max(...classes.map((each) => 3 * PRIOR_SERVICE_MS[each]!))) + Math.max(...classes.map(payloadMs));
     const { treeMs } = this.#view.places;
     const needed =
       this.#planningMs(where, begin) + 3 * treeMs + 2 * this.#lateMs + DECIDE_EARLY + lead * (share > 0.99 ? 2.3 : 1.05);
@@ -498,10 +498,10 @@ export class Conductor {
   }
 
   #planningMs(where: mesh.Where, begin: mesh.Begin): Millis {
-    return PLANNING_MS * Math.max(0, sizeOf(where, begin, this.#view.places) - PLANNED_AT_ONCE);
+    return PLANNING_MS * Math.max(0, estimateAgentCount(where, begin, this.#view.places) - PLANNED_AT_ONCE);
   }
 
-  #decideAt({ target }: Current): Millis {
+  #decideAt({ target }: PhaseState): Millis {
     return target - this.#view.places.treeMs - DECIDE_EARLY;
   }
 
@@ -509,8 +509,8 @@ export class Conductor {
    * Fails over from coordinators that have sent no tally: the backup coordinators of their clusters take their part. An agent
    * that is instructed twice acts only once.
    */
-  #hear(run: Run, current: Current, now: Millis, out: Effects): void {
-    const silent = [...current.asked].filter(([region]) => !heardOf(current, region));
+  #checkFirstTallies(run: Run, current: PhaseState, now: Millis, out: Effects): void {
+    const silent = [...current.asked].filter(([region]) => !hasTally(current, region));
     // If all are silent, or the part cannot be handed over, the instruction may have been lost. Resending it is idempotent.
     if (silent.length === current.asked.size || current.order.where.sample !== undefined)
       for (const [region, order] of silent) {
@@ -527,7 +527,7 @@ export class Conductor {
     this.#wake(run, current, Math.max(now, this.#decideAt(current)), out);
   }
 
-  #handOver(current: Current, silent: readonly number[], now: Millis, out: Effects): void {
+  #handOver(current: PhaseState, silent: readonly number[], now: Millis, out: Effects): void {
     const others = this.#view.regions(now).alive.filter((region) => !silent.includes(region));
     for (const region of silent) {
       const order = { ...current.order, stands_in_for: region };
@@ -536,13 +536,13 @@ export class Conductor {
     }
   }
 
-  #decide(run: Run, current: Current, now: Millis, out: Effects): void {
-    const sum = sumOf(current);
+  #decide(run: Run, current: PhaseState, now: Millis, out: Effects): void {
+    const sum = sumTallies(current);
     // Expect each pending agent to be ready with the probability `tau` that its lead was planned for.
     current.forecast = Math.round(sum.ready + (current.order.tau / 1_000) * sum.transit);
     const { treeMs } = this.#view.places;
     // T is not postponed if the caller set it, or if the window is so wide that late agents count anyway.
-    const slidesMax = run.begin.target === undefined && current.rule.windowMs < PATIENT_WINDOW_MS ? SLIDES_MAX : 0;
+    const slidesMax = run.begin.target === undefined && current.rule.windowMs < WIDE_WINDOW_MS ? SLIDES_MAX : 0;
     const verdict = decideBeforeT(
       { ...sum, transit: sum.transit + sum.late }, // agents that are too late for this T could meet a later one
       {
@@ -554,20 +554,20 @@ export class Conductor {
         slidesMax,
         readyAt: Math.min(sum.readyAt + treeMs + DECIDE_EARLY + 2 * this.#lateMs, current.began + current.rule.timeoutMs),
       },
-      ruleOf(current.rule, sum.invited),
+      quorumRule(current.rule, sum.invited),
     );
     // Without a certain quorum or time to postpone, the ready agents go ahead and are counted. Only conflicts abort the phase.
     const { decision } = verdict;
     if (decision === 'ABORT' && verdict.quorum.decision === 'RESOLVE_CONFLICTS') {
       current.aborted = verdict.why;
-      this.#turn(current, 'ABORT', now, out);
+      this.#broadcastDecision(current, 'ABORT', now, out);
       return this.#endPhase(run, current, now, out);
     }
     if (decision === 'SLIDE' && verdict.to > current.target + 1) {
       current.slides += 1;
       current.epoch += 1;
       current.target = verdict.to;
-      this.#turn(current, 'SLIDE', now, out);
+      this.#broadcastDecision(current, 'SLIDE', now, out);
       this.#wake(run, current, Math.max(now + 1, this.#decideAt(current)), out);
       return;
     }
@@ -577,10 +577,10 @@ export class Conductor {
   }
 
   /** Advances an operation that has a `timing`. Called after each tally and when its timer fires. */
-  #follow(run: Run, current: Current, now: Millis, out: Effects): void {
-    const sum = sumOf(current);
-    const isCounted = [...current.asked.keys()].every((region) => heardOf(current, region));
-    const needed = neededOf(current.rule, sum.invited);
+  #advanceTimed(run: Run, current: PhaseState, now: Millis, out: Effects): void {
+    const sum = sumTallies(current);
+    const isCounted = [...current.asked.keys()].every((region) => hasTally(current, region));
+    const needed = quorumCount(current.rule, sum.invited);
     if (current.stage === 'vote') return this.#vote(run, current, isCounted ? sum : null, now, out);
     const { timing, grace_ms: grace, verb } = run.begin;
     if (timing !== 'at-once') {
@@ -594,18 +594,18 @@ export class Conductor {
       current.due = Math.min(current.due, grace === 0 ? now : now + Math.max(grace, now - current.began));
     const isHopeless = grace === 0 && verb === 'observe' && sum.committed + open < needed;
     if (now < current.due && !(isCounted && (open <= 0 || isHopeless))) return this.#wake(run, current, current.due, out);
-    const quorum = quorumOf(current);
+    const quorum = finalQuorum(current);
     if (verb === 'sync' && quorum.decision !== 'PROCEED' && sum.conflict > sum.invited - needed) current.aborted = quorum.reason;
     // The remaining answers to a question are not needed, so abort them. Other work continues until its deadline.
-    if (open > 0 && (verb === 'observe' || current.aborted !== '')) this.#turn(current, 'ABORT', now, out);
+    if (open > 0 && (verb === 'observe' || current.aborted !== '')) this.#broadcastDecision(current, 'ABORT', now, out);
     current.forecast = sum.committed;
     this.#endPhase(run, current, now, out);
   }
 
   /** Decides a two-phase operation: commit only if the quorum is prepared. `sum` is null until all coordinators have counted. */
-  #vote(run: Run, current: Current, sum: Sum | null, now: Millis, out: Effects): void {
+  #vote(run: Run, current: PhaseState, sum: TallySum | null, now: Millis, out: Effects): void {
     const { invited = 0, ready = 0, transit = 0 } = sum ?? {};
-    const needed = neededOf(current.rule, invited);
+    const needed = quorumCount(current.rule, invited);
     const isOpen = run.begin.timing === 'decided-open';
     const hasQuorum = ready >= needed;
     if (hasQuorum && isOpen) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
@@ -618,8 +618,8 @@ export class Conductor {
     current.forecast = hasQuorum ? ready : 0;
     current.stage = 'await';
     current.due = (hasQuorum ? current.target : now) + REPORT_MS;
-    this.#turn(current, hasQuorum ? 'COMMIT' : 'ABORT', now, out);
-    this.#follow(run, current, now, out);
+    this.#broadcastDecision(current, hasQuorum ? 'COMMIT' : 'ABORT', now, out);
+    this.#advanceTimed(run, current, now, out);
   }
 
   /** The time from the decision to an automatic T. A wide window signals tolerance, so it also gives the decision more time. */
@@ -627,26 +627,26 @@ export class Conductor {
     return decisionMs(this.#view.places.treeMs) + 2 * this.#lateMs + Math.min(windowMs, DECISION_SLACK_MS_MAX);
   }
 
-  #wake({ begin }: Run, current: Current, at: Millis, out: Effects): void {
+  #wake({ begin }: Run, current: PhaseState, at: Millis, out: Effects): void {
     current.wakes = at;
     out.timer(`run/${begin.operation}`, at);
   }
 
-  #turn(current: Current, action: mesh.Turn['action'], now: Millis, out: Effects): void {
+  #broadcastDecision(current: PhaseState, action: mesh.Turn['action'], now: Millis, out: Effects): void {
     const { id, epoch, target } = current;
     current.turnedAt = now;
     for (const [region, audience] of this.#view.places.layout.regions.entries()) {
-      const data: mesh.Turn = { operation: id, epoch, action, target: this.#on(region, target, now) };
+      const data: mesh.Turn = { operation: id, epoch, action, target: this.#toCoordinatorTime(region, target, now) };
       out.send({ contract: mesh.TurnIntent, data, audience, subject: '', priority: 3 });
     }
   }
 
-  #endPhase(run: Run, current: Current, now: Millis, out: Effects): void {
+  #endPhase(run: Run, current: PhaseState, now: Millis, out: Effects): void {
     const { begin, strategy, phases } = run;
-    const { whys, answers, unheard, outside, ...counted } = sumOf(current);
+    const { whys, answers, unheard, outside, ...counted } = sumTallies(current);
     const { invited, ready, conflict, transit, late, abstained, committed, extra } = counted;
     const sum = { invited, ready, conflict, transit, late, abstained, committed, extra };
-    const quorum = quorumOf(current);
+    const quorum = finalQuorum(current);
     // A per-class phase without agents succeeds, because not every target has agents of every class.
     const isEmpty = invited === 0 && strategy.endsAs === 'COMPLETE';
     const status = isEmpty
@@ -662,7 +662,7 @@ export class Conductor {
       status,
       target: current.target,
       took_ms: now - current.began,
-      minimum: Math.round(1_000 * shareOf(current.rule, invited)),
+      minimum: Math.round(1_000 * quorumShare(current.rule, invited)),
       ...sum,
       forecast: current.forecast,
       ...(outcomes === null ? {} : { outcomes }),
@@ -687,12 +687,12 @@ export class Conductor {
       const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // only conflicts cause an abort
       const advice =
         outcomes === null
-          ? known.join('; ') || adviceOn(decision, { ...sum, unheard, outside }, current)
+          ? known.join('; ') || failureAdvice(decision, { ...sum, unheard, outside }, current)
           : [...whys, current.aborted || outcomeText(outcomes, outside, current.order.window_ms)].join('; ');
       run.advice.push(strategy.phases.length === 1 ? advice : `${current.rule.name}: ${advice}`);
     }
-    const isVoid = outcomes !== null && status === 'ABORTED' && strategy.phases.length === 1;
-    const failsAs = status === 'SUCCESS' ? null : isVoid ? 'ABORTED' : strategy.failsAs[phases.length - 1]!;
+    const isCleanAbort = outcomes !== null && status === 'ABORTED' && strategy.phases.length === 1;
+    const failsAs = status === 'SUCCESS' ? null : isCleanAbort ? 'ABORTED' : strategy.failsAs[phases.length - 1]!;
     if (failsAs === null && phases.length < strategy.phases.length) {
       if (!this.#view.isFrozen('mesh')) return this.#startPhase(run, now, out);
       return this.#finish(
@@ -716,15 +716,15 @@ export class Conductor {
     out: Effects,
   ): void {
     const { begin, phases, answers } = run;
-    if (sizeOf(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2) this.lastCascadeAt = now;
+    if (estimateAgentCount(begin.where ?? {}, begin, this.#view.places) > this.#view.places.topology.agents / 2) this.lastCascadeAt = now;
     this.counts[status === 'SUCCESS' || status === 'COMPLETE' ? 'done' : 'failed'] += 1;
     this.#runs.delete(begin.operation);
     out.timer(`run/${begin.operation}`, null);
-    this.#say(begin.operation, run.asker, { status, why, tookMs: now - run.startedAt, quorum, phases, answers }, out);
-    if (this.#waiting.length > 0) this.takeUp(now, out);
+    this.#sendResult(begin.operation, run.asker, { status, why, tookMs: now - run.startedAt, quorum, phases, answers }, out);
+    if (this.#waiting.length > 0) this.startQueued(now, out);
   }
 
-  #say(operation: string, asker: string, result: Said, out: Effects): void {
+  #sendResult(operation: string, caller: string, result: ResultFields, out: Effects): void {
     const { status, why, tookMs, quorum, phases = [], answers = [] } = result;
     const data: mesh.Result = {
       operation,
@@ -742,15 +742,15 @@ export class Conductor {
         .toSorted((a, b) => b.count - a.count),
     };
     // If this rejects a duplicate id, keep the records: they belong to the operation that is still running.
-    if (!this.#isUnderWay(operation)) {
+    if (!this.#isPending(operation)) {
       out.put('run', operation, null);
       out.put('result', operation, data);
     }
-    if (asker !== '') out.send({ contract: mesh.ResultEvent, data, audience: asker, subject: operation });
+    if (caller !== '') out.send({ contract: mesh.ResultEvent, data, audience: caller, subject: operation });
   }
 }
 
-interface Said {
+interface ResultFields {
   readonly status: mesh.Result['status'];
   readonly why: string;
   readonly tookMs: number;
@@ -766,10 +766,10 @@ const ANSWER_WINDOW_MS = 500;
 /** The window of a single-agent task, which needs time to finish its work. */
 const TASK_WINDOW_MS = 25_000;
 /** With a very wide window, T is chosen so that this share of the agents is ready, in thousandths. */
-const PATIENT_SHARE = 900;
+const WIDE_WINDOW_SHARE = 900;
 
 /** Returns the phases of an operation's strategy: which agents each invites, and what its failure means. */
-export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
+export function resolveStrategy(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
   const { where = {}, needs, minimum, timeout_ms: timeout, window_ms: window } = begin;
   const phase = (name: string, more: mesh.Where, least: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
     name,
@@ -828,7 +828,7 @@ export function strategyOf(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Be
 }
 
 /** Returns an error if the request has an option that its strategy would ignore, otherwise null. */
-function senselessIn(begin: mesh.Begin): string | null {
+function strategyOptionError(begin: mesh.Begin): string | null {
   const { strategy, where = {}, needs, stages, target } = begin;
   if (strategy === 'pipeline' && stages === undefined) return 'a pipeline needs `stages`: one capability per stage, in order';
   if (strategy !== 'pipeline' && stages !== undefined) return `\`stages\` requires the pipeline strategy, not ${strategy}`;
@@ -836,7 +836,7 @@ function senselessIn(begin: mesh.Begin): string | null {
   const isOrdered = strategy === 'wave' || strategy === 'priority-first';
   if (isOrdered && (needs !== undefined || Object.keys(where).some((each) => each !== 'sectors')))
     return `${strategy} can address only the whole mesh or whole sectors; use parallel for other targets`;
-  const { length } = strategyOf(begin).phases;
+  const { length } = resolveStrategy(begin).phases;
   if (target !== undefined && length > 1)
     return `${strategy} has ${length} phases with separate target times; omit the target time`;
   return null;
@@ -848,18 +848,18 @@ function isTask({ strategy }: Pick<mesh.Begin, 'strategy'>): boolean {
 }
 
 /** The quorum as a number of agents. */
-function neededOf({ minimum, quorum }: PhaseRule, invited: number): number {
+function quorumCount({ minimum, quorum }: PhaseRule, invited: number): number {
   return Math.max(1, quorum?.count ?? Math.ceil(((quorum?.ppm ?? 1_000 * minimum) * invited) / 1e6));
 }
 
-function shareOf({ minimum, quorum }: PhaseRule, invited: number): number {
+function quorumShare({ minimum, quorum }: PhaseRule, invited: number): number {
   if (quorum?.count !== undefined) return Math.min(1, quorum.count / Math.max(1, invited));
   return (quorum?.ppm ?? 1_000 * minimum) / 1e6;
 }
 
-function ruleOf(rule: PhaseRule, invited: number): QuorumRule {
+function quorumRule(rule: PhaseRule, invited: number): QuorumRule {
   if (rule.quorum === undefined) return { readyMin: rule.minimum / 1_000, conflictMax: 0.05, transitMax: 0.1 };
-  const readyMin = (neededOf(rule, invited) - 0.5) / Math.max(1, invited); // minus half an agent, to absorb rounding errors
+  const readyMin = (quorumCount(rule, invited) - 0.5) / Math.max(1, invited); // minus half an agent, to absorb rounding errors
   return { readyMin, conflictMax: Math.max(0, 1 - readyMin), transitMax: 1 };
 }
 
@@ -869,7 +869,7 @@ function outcomeText({ committed, missed, failed, unknown }: mesh.Outcomes, outs
 }
 
 /** Estimates how many agents the operation addresses, for the limits of the mesh's mode. */
-function sizeOf(where: mesh.Where, begin: mesh.Begin, { topology }: Places): number {
+function estimateAgentCount(where: mesh.Where, begin: mesh.Begin, { topology }: MeshPlacement): number {
   const { agentsPerCluster, clustersPerSector, sectors } = topology.shape;
   let size = topology.agents;
   if (where.classes !== undefined) {
@@ -888,19 +888,19 @@ function sizeOf(where: mesh.Where, begin: mesh.Begin, { topology }: Places): num
 }
 
 /** Evaluates the final quorum: the agents that committed, out of all that were invited. */
-function quorumOf(current: Current): ReturnType<typeof trinaryQuorum> {
-  const { invited, committed, conflict, late, abstained } = sumOf(current);
+function finalQuorum(current: PhaseState): ReturnType<typeof trinaryQuorum> {
+  const { invited, committed, conflict, late, abstained } = sumTallies(current);
   // Clamp at zero, because an agent that was planned as late may have committed after all.
   const transit = Math.max(0, invited - committed - conflict - late - abstained);
   const tally = { invited, ready: committed, conflict: Math.min(conflict, invited - committed), transit };
-  return trinaryQuorum(tally, ruleOf(current.rule, invited));
+  return trinaryQuorum(tally, quorumRule(current.rule, invited));
 }
 
-function runIdOf(phase: string): string {
+function parseOperationId(phase: string): string {
   return phase.slice(0, phase.lastIndexOf('#'));
 }
 
-type Sum = Omit<mesh.Phase, 'name' | 'status' | 'target' | 'took_ms' | 'minimum' | 'forecast' | 'why'> & {
+type TallySum = Omit<mesh.Phase, 'name' | 'status' | 'target' | 'took_ms' | 'minimum' | 'forecast' | 'why'> & {
   readonly readyAt: Millis;
   readonly heardAt: Millis;
   readonly unheard: number;
@@ -909,12 +909,12 @@ type Sum = Omit<mesh.Phase, 'name' | 'status' | 'target' | 'took_ms' | 'minimum'
   readonly answers: readonly { readonly answer: string; readonly count: number; readonly example: number }[];
 };
 
-function heardOf({ tallies }: Current, region: number): boolean {
+function hasTally({ tallies }: PhaseState, region: number): boolean {
   for (const { coordinator } of tallies.values()) if (coordinator === region) return true;
   return false;
 }
 
-function sumOf({ tallies }: Current): Sum {
+function sumTallies({ tallies }: PhaseState): TallySum {
   const sum = { invited: 0, ready: 0, conflict: 0, transit: 0, late: 0, abstained: 0, committed: 0, extra: 0 };
   let [readyAt, heardAt, unheard, outside] = [0, 0, 0, 0];
   const whys = new Set<string>();
@@ -949,7 +949,7 @@ function sumOf({ tallies }: Current): Sum {
   return { ...sum, readyAt, heardAt, unheard, outside, whys: [...whys], answers };
 }
 
-function adviceOn(
+function failureAdvice(
   decision: 'PROCEED' | 'WAIT' | 'RESOLVE_CONFLICTS' | 'RETRY',
   {
     invited,
@@ -959,20 +959,20 @@ function adviceOn(
     transit,
     unheard,
     outside,
-  }: Pick<Sum, 'invited' | 'late' | 'abstained' | 'conflict' | 'transit' | 'unheard' | 'outside'>,
-  { rule, order }: Current,
+  }: Pick<TallySum, 'invited' | 'late' | 'abstained' | 'conflict' | 'transit' | 'unheard' | 'outside'>,
+  { rule, order }: PhaseState,
 ): string {
   if (invited === 0) return 'no agent was selected; check the capability and `skein status mesh`';
-  const isRejected = order.timing === 'at-once' && conflict > 0 && conflict > invited - neededOf(rule, invited);
+  const isRejected = order.timing === 'at-once' && conflict > 0 && conflict > invited - quorumCount(rule, invited);
   if (decision === 'RESOLVE_CONFLICTS' || isRejected)
     return `${conflict} of ${invited} agents rejected it; see \`skein mesh conflicts\``;
-  if (neededOf(rule, invited) > invited)
-    return `the quorum is ${neededOf(rule, invited)} agents, but only ${invited} were selected`;
+  if (quorumCount(rule, invited) > invited)
+    return `the quorum is ${quorumCount(rule, invited)} agents, but only ${invited} were selected`;
   if (order.timing === 'at-once' && transit + outside > abstained) {
     const check = order.verb === 'act' ? 'check for partial work, then ' : '';
     return `${transit + outside} of ${invited} agents did not finish within ${order.window_ms} ms; ${check}retry with a longer time limit`;
   }
-  if (order.window_ms >= PATIENT_WINDOW_MS && transit + late > abstained)
+  if (order.window_ms >= WIDE_WINDOW_MS && transit + late > abstained)
     return 'an agent is still working on it (see `skein top`); a retry would run it twice';
   const most = Math.max(late, abstained, conflict, transit, unheard, outside);
   if (outside > 0 && outside === most)

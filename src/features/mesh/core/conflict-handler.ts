@@ -9,7 +9,7 @@ import type { Effects } from '../../../core/ports/index.ts';
 import { HUMAN } from './classes.ts';
 import { type ConflictRecord, STRATEGY } from './conflicts.ts';
 import { OFFLINE } from './registry.ts';
-import { majorityOf } from './suspicions.ts';
+import { mostCommonValue } from './suspicions.ts';
 import type { Region } from './region.ts';
 import type { Capabilities } from './capabilities.ts';
 import type { Restores } from './restores.ts';
@@ -55,7 +55,7 @@ export class ConflictHandler {
   /** Resolves the context conflicts of an agent that was reloaded. */
   reloaded(agent: number, context: number, now: number, out: Effects): void {
     const how = context === 0 ? 'restarted; past broadcasts will be replayed' : 'context reloaded from a healthy peer';
-    for (const conflict of this.#contextConflictsOf(agent)) this.settle(conflict, STRATEGY[conflict.type], how, now, out);
+    for (const conflict of this.#openContextConflicts(agent)) this.settle(conflict, STRATEGY[conflict.type], how, now, out);
   }
 
   conflict({ operation, conflicts }: mesh.Conflicts, now: number, out: Effects): void {
@@ -138,15 +138,15 @@ export class ConflictHandler {
       since: conflict.at - 3_600_000,
       limit: 200,
     });
-    let behind = 0;
+    let reports = 0;
     for (const { agent, expected, received } of conflicts) {
       const isSame = new Set([expected, received, conflict.expected, conflict.received]).size === 2;
       if (!isSame) continue;
-      behind += 1;
+      reports += 1;
       weight.set(expected, (weight.get(expected) ?? 0) + (this.#region.registry.reliability(agent, now) ?? 0.5));
     }
     const [first, second] = [...weight].toSorted((a, b) => b[1] - a[1]);
-    if (behind < 3 || first === undefined || first[1] < 2 * (second?.[1] ?? 0)) return; // inconclusive: wait for more reports or an operator
+    if (reports < 3 || first === undefined || first[1] < 2 * (second?.[1] ?? 0)) return; // inconclusive: wait for more reports or an operator
     this.settle(
       conflict,
       STRATEGY.DATA_CONTRADICTION,
@@ -166,11 +166,11 @@ export class ConflictHandler {
       this.#differsSince.delete(agent);
       const cluster = this.#region.places.topology.clusterOf[agent]!;
       if (this.#region.registry.state[agent]! >= OFFLINE) continue;
-      const good = known.get(cluster) ?? this.#majority(cluster);
-      known.set(cluster, good);
-      if (this.#region.registry.context[agent] === good.value || this.#contextConflictsOf(agent).length > 0) continue;
-      if (good.count * 2 <= good.of) continue; // no majority
-      const [expected, received] = [String(good.value), String(this.#region.registry.context[agent])];
+      const majority = known.get(cluster) ?? this.#majority(cluster);
+      known.set(cluster, majority);
+      if (this.#region.registry.context[agent] === majority.value || this.#openContextConflicts(agent).length > 0) continue;
+      if (majority.count * 2 <= majority.of) continue; // no majority
+      const [expected, received] = [String(majority.value), String(this.#region.registry.context[agent])];
       this.#record(
         { agent, type: 'HASH_MISMATCH', extent: 1, expected, received, context: this.#region.registry.context[agent]! },
         '',
@@ -187,7 +187,7 @@ export class ConflictHandler {
     const { topology } = this.#region.places;
     const isPeer = (each: number): boolean => this.#region.registry.state[each]! < OFFLINE && topology.classOf[each] !== HUMAN;
     const peers = topology.members(cluster).filter(isPeer);
-    return { ...majorityOf(peers.map((each) => this.#region.registry.context[each]!)), of: peers.length };
+    return { ...mostCommonValue(peers.map((each) => this.#region.registry.context[each]!)), of: peers.length };
   }
 
   #agrees(agent: number, cluster: number): boolean {
@@ -195,7 +195,7 @@ export class ConflictHandler {
   }
 
   /** The agent's open conflicts that a matching context resolves. */
-  #contextConflictsOf(agent: number): readonly ConflictRecord[] {
+  #openContextConflicts(agent: number): readonly ConflictRecord[] {
     const isContext = ({ type }: ConflictRecord): boolean => type === 'HASH_MISMATCH' || type === 'CONTEXT_DIVERGENCE';
     return [...this.#region.conflicts.open.values()].filter((each) => each.agent === agent && isContext(each));
   }

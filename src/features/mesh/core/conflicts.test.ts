@@ -1,16 +1,16 @@
 import { expect, it } from 'vitest';
-import { ConflictLog, priorityOf } from './conflicts.ts';
+import { ConflictLog, conflictPriority } from './conflicts.ts';
 
 const conflict = (agent: number, type: 'DATA_CONTRADICTION' | 'CAPABILITY_MISMATCH') =>
   ({ agent, type, extent: 1, expected: 'a', received: 'b', context: 0 }) as const;
 
 it('what is deep, concerns many, turns time around or breaks a hash is urgent; what cannot be done is not', () => {
-  expect(priorityOf('CONTEXT_DIVERGENCE', 10)).toBe(2);
-  expect(priorityOf('CONTEXT_DIVERGENCE', 11)).toBe(3);
-  expect(priorityOf('DATA_CONTRADICTION', 101)).toBe(3);
-  expect(priorityOf('TEMPORAL_PARADOX', 1)).toBe(4);
-  expect(priorityOf('HASH_MISMATCH', 1)).toBe(4);
-  expect(priorityOf('CAPABILITY_MISMATCH', 1_000)).toBe(1);
+  expect(conflictPriority('CONTEXT_DIVERGENCE', 10)).toBe(2);
+  expect(conflictPriority('CONTEXT_DIVERGENCE', 11)).toBe(3);
+  expect(conflictPriority('DATA_CONTRADICTION', 101)).toBe(3);
+  expect(conflictPriority('TEMPORAL_PARADOX', 1)).toBe(4);
+  expect(conflictPriority('HASH_MISMATCH', 1)).toBe(4);
+  expect(conflictPriority('CAPABILITY_MISMATCH', 1_000)).toBe(1);
 });
 
 it('the log is asked by time, agent, type and whether it is open, page by page, and never changes an entry', () => {

@@ -18,7 +18,7 @@ export interface ConflictRecord extends Omit<mesh.Conflict, 'capability'> {
   readonly capability: string | null;
 }
 
-export interface Settled {
+export interface ConflictResolution {
   readonly id: string;
   readonly at: Millis;
   /** The resolution strategy, or the name of the person who resolved it. */
@@ -44,7 +44,7 @@ const CRITICAL = 4;
 const PAGE_MAX = 200;
 
 /** Returns a priority from 0 (background) to 4 (critical). */
-export function priorityOf(type: ConflictType, extent: number): number {
+export function conflictPriority(type: ConflictType, extent: number): number {
   switch (type) {
     case 'CONTEXT_DIVERGENCE':
       return extent > DEEP ? 3 : 2;
@@ -71,7 +71,7 @@ export interface ConflictQuery {
 }
 
 export interface ConflictPage {
-  readonly conflicts: readonly (ConflictRecord & { readonly settled: Settled | null })[];
+  readonly conflicts: readonly (ConflictRecord & { readonly settled: ConflictResolution | null })[];
   /** The number of conflicts in the whole log, resolved or not. */
   readonly total: number;
   readonly open: number;
@@ -82,11 +82,11 @@ export interface ConflictPage {
 export class ConflictLog {
   /** Sorted by id, which is chronological order. */
   readonly #records: ConflictRecord[] = [];
-  readonly #settled = new Map<string, Settled>();
+  readonly #settled = new Map<string, ConflictResolution>();
   readonly #open = new Map<string, ConflictRecord>();
 
   load(table: string, value: Json): void {
-    if (table === 'settled') return this.#settle(value as unknown as Settled);
+    if (table === 'settled') return this.#settle(value as unknown as ConflictResolution);
     const record = value as unknown as ConflictRecord;
     this.#records.push(record);
     this.#open.set(record.id, record);
@@ -99,7 +99,7 @@ export class ConflictLog {
   /** Appends a conflict. `number` is a counter that distinguishes conflicts with the same timestamp. */
   add(conflict: mesh.Conflict, operation: string, now: Millis, number: number): ConflictRecord {
     const id = `${String(now).padStart(14, '0')}-${String(number).padStart(6, '0')}`;
-    const priority = priorityOf(conflict.type, conflict.extent);
+    const priority = conflictPriority(conflict.type, conflict.extent);
     const within = RESOLVE_WITHIN[priority]!;
     const record: ConflictRecord = {
       ...conflict,
@@ -117,7 +117,7 @@ export class ConflictLog {
     return record;
   }
 
-  settle(id: string, by: string, how: string, now: Millis): Settled | null {
+  settle(id: string, by: string, how: string, now: Millis): ConflictResolution | null {
     if (!this.#open.has(id)) return null;
     const settled = { id, at: now, by, how };
     this.#settle(settled);
@@ -132,8 +132,8 @@ export class ConflictLog {
     for (const each of this.#open.values()) {
       if (each.priority < CRITICAL && (each.resolveBy === 0 || each.resolveBy > now)) continue;
       count += 1;
-      const more = first === null ? 1 : each.priority - first.priority || first.resolveBy - each.resolveBy;
-      if (more > 0) first = each;
+      const urgency = first === null ? 1 : each.priority - first.priority || first.resolveBy - each.resolveBy;
+      if (urgency > 0) first = each;
     }
     return first === null ? null : { count, first };
   }
@@ -143,8 +143,8 @@ export class ConflictLog {
   }
 
   query({ since = 0, until = Infinity, agent, type, open, limit = 50, before }: ConflictQuery): ConflictPage {
-    const most = Math.min(limit, PAGE_MAX);
-    const found: (ConflictRecord & { readonly settled: Settled | null })[] = [];
+    const pageSize = Math.min(limit, PAGE_MAX);
+    const found: (ConflictRecord & { readonly settled: ConflictResolution | null })[] = [];
     let next: string | null = null;
     for (let i = this.#records.length - 1; i >= 0; i--) {
       const record = this.#records[i]!;
@@ -152,7 +152,7 @@ export class ConflictLog {
       if (record.at > until || (before !== undefined && record.id >= before)) continue;
       if ((agent !== undefined && record.agent !== agent) || (type !== undefined && record.type !== type)) continue;
       if (open !== undefined && this.#open.has(record.id) !== open) continue;
-      if (found.length === most) {
+      if (found.length === pageSize) {
         next = found.at(-1)!.id;
         break;
       }
@@ -161,7 +161,7 @@ export class ConflictLog {
     return { conflicts: found, total: this.#records.length, open: this.#open.size, next };
   }
 
-  #settle(settled: Settled): void {
+  #settle(settled: ConflictResolution): void {
     this.#settled.set(settled.id, settled);
     this.#open.delete(settled.id);
   }

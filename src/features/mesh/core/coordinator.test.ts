@@ -3,9 +3,9 @@ import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
-import { Places } from './places.ts';
+import { MeshPlacement } from './places.ts';
 
-const places = new Places({
+const places = new MeshPlacement({
   shape: { sectors: 2, clustersPerSector: 1, agentsPerCluster: 30 },
   root: 'host:m/root',
   regions: ['host:m/root'],
@@ -23,7 +23,7 @@ test('what a class is excluded from holds for newcomers and after a restart, unt
   const started = (): Coordinator => {
     const coordinator = new Coordinator(places, 0, () => false);
     for (const record of records.values()) coordinator.load(...record);
-    for (let agent = 0; agent < topology.agents; agent++) coordinator.registry.heard(agent, 1);
+    for (let agent = 0; agent < topology.agents; agent++) coordinator.registry.recordHeartbeat(agent, 1);
     return coordinator;
   };
   const say = (coordinator: Coordinator, action: mesh.Operate['action']): unknown =>
@@ -36,8 +36,8 @@ test('what a class is excluded from holds for newcomers and after a restart, unt
   const first = topology.agents;
   topology.add(30, 4, 'new');
   places.changed();
-  coordinator.grown(first, 1);
-  for (let agent = first; agent < topology.agents; agent++) coordinator.registry.heard(agent, 1);
+  coordinator.registerAgents(first, 1);
+  for (let agent = first; agent < topology.agents; agent++) coordinator.registry.recordHeartbeat(agent, 1);
   expect(sensors(coordinator)).toBe(0);
   expect(sensors(started())).toBe(0);
   expect(started().excluded).toEqual(['E from sensor']);

@@ -14,11 +14,11 @@ import { planArrival } from './arrival.ts';
 import type { Breakers } from './breakers.ts';
 import type { ClockEstimate } from './clock-bound.ts';
 import type { ConflictLog } from './conflicts.ts';
-import { Dispatch, type Field } from './dispatch.ts';
+import { Dispatch, type DispatchContext } from './dispatch.ts';
 import type { Estimator } from './estimator.ts';
 import { History } from './history.ts';
 import { PrepareTimes } from './module-plan.ts';
-import { hostPart, type Places } from './places.ts';
+import { hostPart, type MeshPlacement } from './places.ts';
 import type { Recovery } from './recovery.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 import type { Outages } from './service.ts';
@@ -39,7 +39,7 @@ const SECTORS_MS = 9_000; // so that the report at ten seconds includes the sect
 const REFRESH_AGENTS = 4_096;
 const REFRESH_TAU = 0.97; // the quantile that operations use
 /** With more operations than this, one is always being planned, so the estimator learns without waiting for planning to pause. */
-const UNLEARNED_MAX = 16;
+const DEFERRED_LEARNING_MAX = 16;
 /**
  * Multiples of the golden ratio spread samples evenly, so that every agent is reached in at most twice the minimum of
  * questions.
@@ -48,8 +48,8 @@ const GOLDEN = 0.618034;
 /** Length of an agent's text in the summary that is sent every second. */
 const SHOWN_CHARS = 80;
 
-export class Coordinator implements Field {
-  readonly places: Places;
+export class Coordinator implements DispatchContext {
+  readonly places: MeshPlacement;
   readonly registry: Registry;
   readonly estimator: Estimator;
   readonly breakers: Breakers;
@@ -82,7 +82,7 @@ export class Coordinator implements Field {
   #sectorsAt = -Infinity;
   #sequence = 0;
 
-  constructor(places: Places, me: number, isFrozen: (target: string) => boolean, plan: typeof planArrival = planArrival) {
+  constructor(places: MeshPlacement, me: number, isFrozen: (target: string) => boolean, plan: typeof planArrival = planArrival) {
     this.places = places;
     this.planArrival = plan;
     this.me = me;
@@ -105,11 +105,11 @@ export class Coordinator implements Field {
     this.#conflicts = new ConflictHandler(region, this.#hosts, restores, this.#capabilities);
     this.#agents = new AgentRecovery(region, this.#hosts, restores, this.#conflicts);
     this.#operator = new OperatorActions(region, restores, this.#conflicts, this.#capabilities);
-    this.grown(0, 0);
+    this.registerAgents(0, 0);
   }
 
   /** Registers the agents from `first` on. */
-  grown(first: number, now: number): void {
+  registerAgents(first: number, now: number): void {
     this.#region.expectFrom(first, now);
     const { topology } = this.places;
     if (this.registry.size < topology.agents) this.registry.grow();
@@ -124,7 +124,7 @@ export class Coordinator implements Field {
       this.#region.quarantined.add(Number(key));
       this.registry.setState(Number(key), 'quarantined');
     }
-    if (table === 'measured') this.registry.recall(Number(key), value as readonly number[]);
+    if (table === 'measured') this.registry.importMeasurements(Number(key), value as readonly number[]);
     if (table === 'outage') this.outages.load(value);
     if (table === 'home') this.places.move(Number(key), value as number);
     this.#capabilities.load(table, key, value);
@@ -173,19 +173,19 @@ export class Coordinator implements Field {
   }
 
   turn(turn: mesh.Turn, now: number, out: Effects): void {
-    this.#each(turn.operation, now, out, (dispatch) => dispatch.turn(turn, now, out));
+    this.#forEachDispatch(turn.operation, now, out, (dispatch) => dispatch.turn(turn, now, out));
   }
 
   prepared(data: mesh.Prepared, source: string, now: number, out: Effects): void {
-    this.#each(data.operation, now, out, (dispatch) => dispatch.prepared(data, this.#hostOf(source), now, out));
+    this.#forEachDispatch(data.operation, now, out, (dispatch) => dispatch.prepared(data, this.#hostIndex(source), now, out));
   }
 
   committed(data: mesh.Committed, source: string, now: number, out: Effects): void {
-    this.#each(data.operation, now, out, (dispatch) => dispatch.committed(data, this.#hostOf(source), now));
+    this.#forEachDispatch(data.operation, now, out, (dispatch) => dispatch.committed(data, this.#hostIndex(source), now));
   }
 
   /** Visits this coordinator's part of an operation, and the parts it runs for a failed coordinator. */
-  #each(operation: string, now: number, out: Effects, act: (dispatch: Dispatch) => void): void {
+  #forEachDispatch(operation: string, now: number, out: Effects, act: (dispatch: Dispatch) => void): void {
     for (const [key, dispatch] of this.#dispatches) {
       if (dispatch.order.operation !== operation) continue;
       act(dispatch);
@@ -215,8 +215,8 @@ export class Coordinator implements Field {
     return this.#isFrozen('mesh') || this.#isFrozen(`agent/${agent}`) || this.isFrozen(this.places.topology.clusterOf[agent]!);
   }
 
-  clockOf(host: number, now: number): ClockEstimate {
-    return this.#hosts.clockOf(host, now);
+  hostClock(host: number, now: number): ClockEstimate {
+    return this.#hosts.hostClock(host, now);
   }
 
   endedSince(host: number, at: number): boolean {
@@ -240,12 +240,12 @@ export class Coordinator implements Field {
   }
 
   isPlanning(): boolean {
-    if (this.#dispatches.size > UNLEARNED_MAX) return false; // otherwise continuous load would prevent learning
+    if (this.#dispatches.size > DEFERRED_LEARNING_MAX) return false; // otherwise continuous load would prevent learning
     for (const dispatch of this.#dispatches.values()) if (dispatch.isPlanning) return true;
     return false;
   }
 
-  atTask(): ReadonlySet<number> {
+  busyAgents(): ReadonlySet<number> {
     return new Set([...this.#dispatches.values()].flatMap(({ picked }) => picked));
   }
 
@@ -269,7 +269,7 @@ export class Coordinator implements Field {
   onAnswers(question: string, answers: ReadonlyMap<number, string>, now: number, out: Effects): void {
     const { classOf, clusterOf } = this.places.topology;
     const peers = { classOf, clusterOf, context: this.registry.context };
-    for (const { agent, times, said, peersSaid } of this.#suspicions.hear(question, answers, peers, now)) {
+    for (const { agent, times, said, peersSaid } of this.#suspicions.checkAnswers(question, answers, peers, now)) {
       this.#region.quarantine(agent, 'contradicts its peers', now, out);
       const [own, theirs] = [said.slice(0, SHOWN_CHARS), peersSaid.slice(0, SHOWN_CHARS)];
       const done = `quarantined after ${times} contradictions; last answer "${own}", peers said "${theirs}"`;
@@ -315,7 +315,7 @@ export class Coordinator implements Field {
   heartbeat({ agent_id: id, timestamp, impedance }: mesh.Heartbeat, source: string, now: number): void {
     const agent = this.#sender(id, source);
     if (agent === null) return;
-    this.registry.heard(agent, Math.min(timestamp, now), impedance.current_queue_depth);
+    this.registry.recordHeartbeat(agent, Math.min(timestamp, now), impedance.current_queue_depth);
     this.#conflicts.watchContext(agent, Number.parseInt(impedance.current_context_hash.slice(0, 8), 16), now);
   }
 
@@ -373,7 +373,7 @@ export class Coordinator implements Field {
       (_, i) => columns.active[i]! + columns.degraded[i]! + columns.offline[i]! + columns.quarantined[i]!,
     );
     const up = sectors.map((_, i) => columns.active[i]! + columns.degraded[i]!); // slow agents still count as up
-    this.history.take(now, up, members, impedance);
+    this.history.record(now, up, members, impedance);
     out.send({
       contract: mesh.RegionStateReport,
       data,
@@ -414,7 +414,7 @@ export class Coordinator implements Field {
     return { sectors, ...columns };
   }
 
-  #hostOf(source: string): number {
+  #hostIndex(source: string): number {
     return this.places.layout.hosts.indexOf(hostPart(source));
   }
 }

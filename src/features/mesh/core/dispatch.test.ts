@@ -3,7 +3,7 @@ import { mesh } from '../../../core/contracts/index.ts';
 import { base64 } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
-import { Places } from './places.ts';
+import { MeshPlacement } from './places.ts';
 
 const HOST = 'host:mesh/1';
 const STEP = 'operation/o#0';
@@ -23,7 +23,7 @@ const ORDER: mesh.Instruct = {
 
 test('a commit that comes while an operation is learned from takes nothing from its result', () => {
   const shape = { sectors: 2, clustersPerSector: 1, agentsPerCluster: 5 };
-  const places = new Places({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: HOST, regions: [HOST], hosts: [HOST] });
+  const places = new MeshPlacement({ shape, classCounts: [10, 0, 0, 0, 0, 0], root: HOST, regions: [HOST], hosts: [HOST] });
   const coordinator = new Coordinator(places, 0, () => false);
   const tallies: mesh.Tally[] = [];
   const timers = new Map<string, number | null>();

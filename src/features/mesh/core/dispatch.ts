@@ -21,16 +21,16 @@ import {
   HOLD_COST,
   HOLD_POLICY,
   LATE_JOIN,
-  PATIENT_WINDOW_MS,
+  WIDE_WINDOW_MS,
   planArrival,
   SUBSTITUTED,
 } from './arrival.ts';
 import type { Breakers } from './breakers.ts';
-import { CLASSES, HUMAN, unitsOf } from './classes.ts';
+import { CLASSES, HUMAN, payloadUnits } from './classes.ts';
 import { criticalTau, type Estimator, type Observation, TAUS } from './estimator.ts';
 import { planCalls, type PrepareTimes } from './module-plan.ts';
 import { Operation } from './operation.ts';
-import { type Places, runsOf } from './places.ts';
+import { type MeshPlacement, encodeRuns } from './places.ts';
 import { OFFLINE, SETTLED_AFTER } from './registry.ts';
 import { decisionMs, isTwoPhase, OutcomeCounts, REPORT_MS } from './two-phase.ts';
 
@@ -44,33 +44,33 @@ const LEARNED_AGENTS = 768;
 const SLICE_MS = 2;
 const SLICES_MS_MAX = 100;
 /** Smaller latency deviations are ignored when detecting a cluster-wide shift, because a busy machine causes them too. */
-const MOVED_MS = 50;
+const SHIFT_MS_MIN = 50;
 const TALLY_EVERY = 10;
 /** How often hosts are asked to resend missing commit reports. */
 const RECOUNTS_MAX = 2;
 /** How long to keep listening after the last commit report is expected. */
 const LINGER_MS = 500;
 /** How long after T to wait for a busy host's outstanding reports, and how often to check for them. */
-const PATIENCE_MS = 4_000;
-const PATIENT_LOOK_MS = 100;
+const REPORT_WAIT_MS = 4_000;
+const REPORT_CHECK_MS = 100;
 /** The interval at which hosts are polled about long-running work. */
-const ASK_AGAIN_MS = 1_000;
+const POLL_MS = 1_000;
 /** A step that runs later than this may have replies waiting in its inbox, so the delay is not blamed on the agents. */
 const LATE_MS = 100;
-const EXCUSED_MS_MAX = 2_000;
-const WHY_NOT: Readonly<Record<string, string>> = {
+const LATENESS_MS_MAX = 2_000;
+const PLAN_FAILURE_TEXT: Readonly<Record<string, string>> = {
   'nobody-healthy': 'none of the selected agents is running; heal them, then retry',
   'target-in-the-past': 'the machine was too busy to reach every agent before the target time; retry',
 };
 /** The most samples per class and host from which a median is taken. */
-const MEDIAN_OF = 101;
+const MEDIAN_SAMPLES = 101;
 const ANSWERS_MAX = 31; // distinct answers; one more entry counts all others
 /**
  * Commands that get no standbys: a broadcast must reach each agent itself, and a task with side effects must not run twice. They
  * are sent to all agents at once, even to those for which waiting is expensive.
  */
-const FOR_EACH: readonly mesh.Instruct['verb'][] = ['sync', 'record', 'act'];
-const FOR_EACH_PLAN = { hedge: false, policy: HOLD_POLICY.map(() => 'park' as const) };
+const UNHEDGED_COMMANDS: readonly mesh.Instruct['verb'][] = ['sync', 'record', 'act'];
+const UNHEDGED_PLAN = { hedge: false, policy: HOLD_POLICY.map(() => 'park' as const) };
 const OTHERS = '(others)';
 /** A just-in-time prepare should end this long before the last instant for the decision. */
 const PREPARED_EARLY_MS = 800;
@@ -80,8 +80,8 @@ const UNMEASURED_MS = 2;
 const OVERTIME_MS = 1_000;
 
 /** What a dispatch needs from its coordinator. */
-export interface Field {
-  readonly places: Places;
+export interface DispatchContext {
+  readonly places: MeshPlacement;
   readonly estimator: Estimator;
   readonly breakers: Breakers;
   readonly accuracy: AccuracyCounts;
@@ -95,7 +95,7 @@ export interface Field {
   /** Whether the agent, or its cluster, sector or mesh, is frozen or halted. */
   isStopped(agent: number): boolean;
   /** The host's clock minus the local one, and the error bound, in milliseconds. */
-  clockOf(host: number, now: number): { readonly offsetMs: number; readonly boundMs: number };
+  hostClock(host: number, now: number): { readonly offsetMs: number; readonly boundMs: number };
   /** Whether the host has exited since `at`. It then lost the messages sent to it, through no fault of its agents. */
   endedSince(host: number, at: number): boolean;
   /** Whether the host's heartbeats or event loop lag. Missing replies are then not counted against its agents. */
@@ -105,7 +105,7 @@ export interface Field {
   /** Whether any operation is still being planned. */
   isPlanning(): boolean;
   /** The agents that are assigned to a task in progress. */
-  atTask(): ReadonlySet<number>;
+  busyAgents(): ReadonlySet<number>;
   /** Receives the circuit breakers that this dispatch opened, such as `sector/4` or `cluster/31`. */
   onOpened(where: readonly string[]): void;
   /** Called when the latencies of a cluster's agents have shifted together in one direction. */
@@ -135,7 +135,7 @@ interface Slice {
 }
 
 /** The progress of learning from a slice. `next` is the next slot to process. */
-interface Lesson {
+interface LearningPass {
   readonly slice: Slice;
   next: number;
   /** The median of (measured / predicted) latency, by class and host. */
@@ -149,15 +149,15 @@ export class Dispatch {
   picked: readonly number[] = [];
   /** The address of the conductor, which receives the tallies. */
   readonly #conductor: string;
-  readonly #field: Field;
+  readonly #context: DispatchContext;
   readonly #units: readonly number[];
   /** The latency quantile used as the lead, by class. */
   readonly #tau: readonly number[];
   readonly #permille: readonly number[];
   readonly #slices: Slice[] = [];
-  readonly #sliceOf = new Map<number, Slice>(); // by sector
+  readonly #sliceBySector = new Map<number, Slice>(); // by sector
   /** By agent: its slot in its slice plus one, or 0 if it is not invited. */
-  readonly #slotOf: Int32Array;
+  readonly #slotByAgent: Int32Array;
   /** The sectors that remain to be planned. `#planAt` is when the next slice is due. */
   readonly #todo: number[] = [];
   #planAt: number;
@@ -176,9 +176,9 @@ export class Dispatch {
   #sequence = 0;
   #dirty = true;
   #talliedAt = -Infinity;
-  #lesson: Lesson | null = null;
+  #learning: LearningPass | null = null;
   /** Reused for thousands of observations in a row, to avoid allocation. */
-  readonly #seen: { -readonly [K in keyof Observation]: Observation[K] } = {
+  readonly #observation: { -readonly [K in keyof Observation]: Observation[K] } = {
     agent: 0,
     depthBucket: 0,
     units: 0,
@@ -189,7 +189,7 @@ export class Dispatch {
     totalMs: 0,
   };
   #answers = new Map<string, { count: number; example: number }>();
-  readonly #answerOf = new Map<number, string>();
+  readonly #answerByAgent = new Map<number, string>();
   readonly #began: number;
   #target: number;
   #epoch: number;
@@ -199,8 +199,8 @@ export class Dispatch {
   #recounts = 0;
   /** The index of the next slice to check in the recount in progress, or 0 if there is no recount. */
   #recounting = 0;
-  #isWhole = false;
-  #askedAt = 0;
+  #hasAllReports = false;
+  #recountedAt = 0;
   /** When the next step is due. `#lateMs` accumulates how late the steps ran. */
   #due = Infinity;
   #lateMs = 0;
@@ -213,11 +213,11 @@ export class Dispatch {
   #sendAt: (agent: number) => number = () => 0;
   #hasHedged = false;
 
-  constructor(order: mesh.Instruct, conductor: string, field: Field, now: number) {
+  constructor(order: mesh.Instruct, conductor: string, field: DispatchContext, now: number) {
     this.order = order;
     this.#conductor = conductor;
-    this.#field = field;
-    this.#units = unitsOf(order);
+    this.#context = field;
+    this.#units = payloadUnits(order);
     this.#tau = HOLD_COST.map((hold) => tauFor(order.tau / 1_000, hold));
     this.#permille = this.#tau.map((tau) => Math.round(1_000 * tau));
     this.#began = this.#planAt = now;
@@ -226,7 +226,7 @@ export class Dispatch {
     this.#region = order.stands_in_for ?? field.me;
     this.#select(now);
     const { topology } = field.places;
-    this.#slotOf = new Int32Array(topology.agents);
+    this.#slotByAgent = new Int32Array(topology.agents);
     const wanted = order.where.sectors === undefined ? null : new Set(order.where.sectors);
     for (let sector = 0; sector < topology.shape.sectors; sector++)
       if (field.places.regionOf(sector) === this.#region && (wanted === null || wanted.has(sector))) this.#todo.push(sector);
@@ -238,19 +238,19 @@ export class Dispatch {
 
   /** Schedules the prepares to end together: shortly before a given T, or as soon as the slow measured agents can finish. */
   #timePrepares(now: number): void {
-    const { topology, treeMs } = this.#field.places;
-    const leadOf = this.#field.prepareTimes.leads();
+    const { topology, treeMs } = this.#context.places;
+    const predictedLead = this.#context.prepareTimes.leads();
     let readyBy = this.#target - decisionMs(treeMs) - PREPARED_EARLY_MS;
     if (this.order.timing === 'decided-open') {
-      const classes = this.#classes();
+      const classes = this.#classMask();
       const leads = this.#todo
         .flatMap((sector) => topology.clustersOf(sector).flatMap((cluster) => topology.members(cluster)))
         .filter((agent) => classes[topology.classOf[agent]!] === 1 && this.#selected?.[agent] !== 0)
-        .map((agent) => leadOf(agent) ?? 0)
+        .map((agent) => predictedLead(agent) ?? 0)
         .toSorted((a, b) => a - b);
       readyBy = Math.min(readyBy, now + (leads[Math.floor(0.95 * leads.length)] ?? 0));
     }
-    this.#sendAt = (agent) => readyBy - (leadOf(agent) ?? Infinity);
+    this.#sendAt = (agent) => readyBy - (predictedLead(agent) ?? Infinity);
   }
 
   /** Whether the agents run a user's module. */
@@ -260,7 +260,7 @@ export class Dispatch {
 
   /** Does the work that is due. Returns when to call it next, or null when the dispatch has finished. */
   step(now: number, out: Effects): number | null {
-    if (now - this.#due > LATE_MS) this.#lateMs = Math.min(EXCUSED_MS_MAX, this.#lateMs + now - this.#due);
+    if (now - this.#due > LATE_MS) this.#lateMs = Math.min(LATENESS_MS_MAX, this.#lateMs + now - this.#due);
     const next = this.#step(now, out);
     this.#due = next ?? Infinity;
     return next;
@@ -268,24 +268,24 @@ export class Dispatch {
 
   #step(now: number, out: Effects): number | null {
     if (this.isPlanning && now >= this.#planAt) this.#plan(now);
-    if (this.#recounting > 0 || (now >= this.#askAt && this.#mayRecount)) this.#recount(now, out);
-    const isHeard = now >= this.#heardAt + LINGER_MS && (now >= this.#target + PATIENCE_MS || this.#unheard === 0);
-    const isOver = this.#isLearning || (this.#recounting === 0 && (isHeard || this.#isComplete));
+    if (this.#recounting > 0 || (now >= this.#recountAt && this.#mayRecount)) this.#recount(now, out);
+    const isReportingOver = now >= this.#reportsDueAt + LINGER_MS && (now >= this.#target + REPORT_WAIT_MS || this.#outstandingReports === 0);
+    const isOver = this.#isLearning || (this.#recounting === 0 && (isReportingOver || this.#isComplete));
     if (!isOver && !this.#isAborted && this.#decision !== 'ABORT') this.#send(now, out);
     if (this.isPlanning) return Math.max(now, Math.ceil(this.#planAt));
     if (this.#dirty && !this.#isLearning && (isOver || now - this.#talliedAt >= TALLY_EVERY)) this.#tally(now, out);
     if (isOver || this.#isAborted) {
       this.#isLearning = true;
-      if (this.#field.isPlanning() || this.#learn(now, out)) return now + 1; // learning is not urgent, so it yields to planning
-      this.#field.accuracy.over(this.#field.estimator.registry.everybody.length);
+      if (this.#context.isPlanning() || this.#learn(now, out)) return now + 1; // learning is not urgent, so it yields to planning
+      this.#context.accuracy.endOperation(this.#context.estimator.registry.everybody.length);
       return null;
     }
     if (this.#recounting > 0) return now;
-    let next = this.#mayRecount ? this.#askAt : this.#heardAt + LINGER_MS;
-    if (next <= now && !this.#mayRecount) next = now + PATIENT_LOOK_MS;
+    let next = this.#mayRecount ? this.#recountAt : this.#reportsDueAt + LINGER_MS;
+    if (next <= now && !this.#mayRecount) next = now + REPORT_CHECK_MS;
     if (this.#dirty) next = Math.min(next, this.#talliedAt + TALLY_EVERY);
     if (this.#decision !== 'ABORT')
-      for (const slice of this.#slices) next = Math.min(next, slice.operation.nextHedgeAt, nextSendOf(slice));
+      for (const slice of this.#slices) next = Math.min(next, slice.operation.nextHedgeAt, nextSendTime(slice));
     return Math.max(now, Math.ceil(next));
   }
 
@@ -294,29 +294,29 @@ export class Dispatch {
     return this.#todo.length > 0;
   }
 
-  get #isPatient(): boolean {
-    return this.order.window_ms >= PATIENT_WINDOW_MS || this.order.timing !== undefined;
+  get #waitsForCompletion(): boolean {
+    return this.order.window_ms >= WIDE_WINDOW_MS || this.order.timing !== undefined;
   }
 
   /** Whether no more reports are expected from any agent. */
   get #isComplete(): boolean {
-    if (this.#outcomes === null) return this.#isPatient && this.#isWhole;
+    if (this.#outcomes === null) return this.#waitsForCompletion && this.#hasAllReports;
     return this.#outcomes.pending.size === 0 && !this.#hasUnsent;
   }
 
   get #hasUnsent(): boolean {
-    return this.isPlanning || (this.#decision !== 'ABORT' && this.#slices.some((slice) => nextSendOf(slice) < Infinity));
+    return this.isPlanning || (this.#decision !== 'ABORT' && this.#slices.some((slice) => nextSendTime(slice) < Infinity));
   }
 
   /** When hosts are next asked for missing reports. */
-  get #askAt(): number {
+  get #recountAt(): number {
     // Also before T, because an agent that is lost while it prepares must not hold up the decision.
-    if (this.#outcomes !== null) return Math.max(this.#began, this.#askedAt) + ASK_AGAIN_MS;
-    return this.#isPatient ? Math.max(this.#target, this.#askedAt) + ASK_AGAIN_MS : this.#heardAt;
+    if (this.#outcomes !== null) return Math.max(this.#began, this.#recountedAt) + POLL_MS;
+    return this.#waitsForCompletion ? Math.max(this.#target, this.#recountedAt) + POLL_MS : this.#reportsDueAt;
   }
 
   /** When the last commit report for the current T should have arrived. */
-  get #heardAt(): number {
+  get #reportsDueAt(): number {
     if (this.#outcomes !== null) return this.#target + this.order.window_ms + REPORT_MS;
     const again = this.#recounts * (2 * this.#reverseMs + 2 * TALLY_EVERY);
     return Math.ceil(this.#target + this.order.window_ms + 1.5 * this.#reverseMs + TALLY_EVERY + this.#lateMs + again);
@@ -326,10 +326,10 @@ export class Dispatch {
    * The number of commit reports still expected. A prepared agent commits at T even if its host is busy, so its report is on the
    * way, unless a host has exited.
    */
-  get #unheard(): number {
+  get #outstandingReports(): number {
     if (this.#outcomes !== null) return this.#outcomes.pending.size + Number(this.#hasUnsent);
-    const { layout } = this.#field.places;
-    if (this.#isLearning || layout.hosts.some((_, host) => this.#field.endedSince(host, this.#began))) return 0;
+    const { layout } = this.#context.places;
+    if (this.#isLearning || layout.hosts.some((_, host) => this.#context.endedSince(host, this.#began))) return 0;
     return this.#slices.reduce((sum, { operation }) => {
       const { committed, outside } = operation.counts;
       return sum + Math.max(0, operation.tally().ready - committed - outside);
@@ -338,7 +338,7 @@ export class Dispatch {
 
   get #mayRecount(): boolean {
     if (this.#outcomes !== null) return !this.isPlanning && !this.#isLearning;
-    return !this.#isWhole && !this.#isAborted && (this.#isPatient || this.#recounts < RECOUNTS_MAX) && !this.isPlanning;
+    return !this.#hasAllReports && !this.#isAborted && (this.#waitsForCompletion || this.#recounts < RECOUNTS_MAX) && !this.isPlanning;
   }
 
   /**
@@ -346,7 +346,7 @@ export class Dispatch {
    * request.
    */
   #recount(now: number, out: Effects): void {
-    if (this.#recounting === 0) [this.#isWhole, this.#askedAt] = [true, now]; // until a missing slot is found
+    if (this.#recounting === 0) [this.#hasAllReports, this.#recountedAt] = [true, now]; // until a missing slot is found
     const isShort = ({ operation: { counts, plan } }: Slice): boolean => counts.committed < plan.invited.length;
     const at = this.#slices.findIndex((slice, i) => i >= this.#recounting && isShort(slice));
     this.#recounting = at + 1;
@@ -356,15 +356,15 @@ export class Dispatch {
     const missing = this.#byHost(); // a standby is on the same host as its slot's owner
     for (let slot = 0; slot < invited.length; slot++)
       if (this.#outcomes?.pending.has(invited[slot]!) ?? operation.isMissing(slot)) this.#add(missing, invited[slot]!);
-    if (this.#isWhole && missing.some((owners) => owners.length > 0)) {
-      this.#isWhole = false;
-      if (!this.#isPatient) this.#recounts += 1;
+    if (this.#hasAllReports && missing.some((owners) => owners.length > 0)) {
+      this.#hasAllReports = false;
+      if (!this.#waitsForCompletion) this.#recounts += 1;
       this.#dirty = true; // the next tally announces a later `heard_at`
     }
     for (const [host, owners] of missing.entries())
       for (let from = 0; from < owners.length; from += mesh.ROWS_MAX) {
         const data: mesh.Recount = { operation: this.order.operation, owners: owners.slice(from, from + mesh.ROWS_MAX) };
-        const audience = this.#field.places.layout.hosts[host]!;
+        const audience = this.#context.places.layout.hosts[host]!;
         out.send({ contract: mesh.RecountIntent, data, audience, subject: data.operation, priority: 2 });
       }
   }
@@ -379,7 +379,7 @@ export class Dispatch {
         if (action === 'ABORT') operation.abort();
         else operation.slide(target, epoch);
     }
-    for (const host of this.#field.places.layout.hosts.keys()) this.#retime(host, action, epoch, target, now, out);
+    for (const host of this.#context.places.layout.hosts.keys()) this.#retime(host, action, epoch, target, now, out);
   }
 
   #decide(decision: 'COMMIT' | 'ABORT', at: number): void {
@@ -390,21 +390,21 @@ export class Dispatch {
 
   #retime(host: number, action: mesh.Turn['action'], epoch: number, target: number, now: number, out: Effects): void {
     const { operation, timing } = this.order;
-    const data: mesh.Retime = { operation, action, epoch, target: this.#on(host, target, now) };
-    const audience = this.#field.places.layout.hosts[host]!;
+    const data: mesh.Retime = { operation, action, epoch, target: this.#toHostTime(host, target, now) };
+    const audience = this.#context.places.layout.hosts[host]!;
     out.send({ contract: mesh.RetimeIntent, data, audience, subject: operation, priority: timing === undefined ? 3 : 2 });
   }
 
   /** Converts a local time to a host's clock. */
-  #on(host: number, at: number, now: number): number {
-    return Math.round(at + this.#field.clockOf(host, now).offsetMs);
+  #toHostTime(host: number, at: number, now: number): number {
+    return Math.round(at + this.#context.hostClock(host, now).offsetMs);
   }
 
   /** Handles a PREPARED report. Its timings were measured on the clock of `host`. */
   prepared(data: mesh.Prepared, host: number, now: number, out: Effects): void {
-    const boundMs = this.#field.clockOf(host, now).boundMs + data.bound_us / 1_000;
+    const boundMs = this.#context.hostClock(host, now).boundMs + data.bound_us / 1_000;
     const conflicts = data.conflicts === undefined ? null : new Set(data.conflicts);
-    const told: { readonly slice: Slice; readonly slot: number }[] = [];
+    const standbySlots: { readonly slice: Slice; readonly slot: number }[] = [];
     const losers = { agents: [] as number[], stands_for: [] as number[] };
     for (let i = 0; i < data.agents.length; i++) {
       const agent = data.agents[i]!;
@@ -416,7 +416,7 @@ export class Dispatch {
       if (conflicts?.has(i) === true) {
         this.#outcomes?.record(agent, 'failed');
         if (this.#isModule && agent !== owner) operation.dropStandby(slot);
-        for (const each of operation.refused(slot, agent)) told.push({ slice, slot: each });
+        for (const each of operation.refused(slot, agent)) standbySlots.push({ slice, slot: each });
         this.#dirty = true;
         continue;
       }
@@ -434,19 +434,19 @@ export class Dispatch {
         // Cap the reported time at the observed round trip. The remainder of the round trip is the return latency.
         slice.total[slot] = Math.max(0.01, Math.min(Math.max(forward, 0) + wait + service, now - sentAt + 1));
         slice.reverse[slot] = Math.max(0, now - sentAt - slice.total[slot]);
-        if (this.#outcomes !== null) this.#field.prepareTimes.observe(agent, slice.total[slot]);
+        if (this.#outcomes !== null) this.#context.prepareTimes.observe(agent, slice.total[slot]);
       }
-      const loser = operation.loserOf(slot);
+      const loser = operation.hedgeLoser(slot);
       if (loser === -1) continue;
       losers.agents.push(loser);
       losers.stands_for.push(owner);
     }
-    if (told.length > 0) this.#tellStandbys(told, now, out);
+    if (standbySlots.length > 0) this.#instructStandbys(standbySlots, now, out);
     if (losers.agents.length > 0) this.#standDown(losers, out);
   }
 
   committed(data: mesh.Committed, host: number, now: number): void {
-    const boundMs = Math.min(this.#field.clockOf(host, now).boundMs, this.order.window_ms);
+    const boundMs = Math.min(this.#context.hostClock(host, now).boundMs, this.order.window_ms);
     for (let i = 0; i < data.agents.length; i++) {
       const agent = data.agents[i]!;
       const owner = data.stands_for?.[i] ?? agent;
@@ -462,14 +462,14 @@ export class Dispatch {
       for (const agent of data[outcome] ?? []) {
         if (this.#outcomes?.record(agent, outcome) !== true) continue;
         this.#dirty = true;
-        if (!this.#sliceFor(agent).operation.isReady(this.#slotFor(agent))) this.#field.prepareTimes.forget(agent);
-        if (this.#decision === null || this.#field.isStopped(agent)) this.#stop(agent);
+        if (!this.#sliceFor(agent).operation.isReady(this.#slotFor(agent))) this.#context.prepareTimes.forget(agent);
+        if (this.#decision === null || this.#context.isStopped(agent)) this.#stop(agent);
       }
     // A module's calls are aborted at the deadline, which does not mean that their agents are gone.
     const deadline = this.#target + this.order.window_ms + (this.order.timing === undefined ? OVERTIME_MS : 0);
     if (this.#isModule && this.#outcomes === null && now >= deadline) return;
     // A thread that ended after T may have committed without reporting it.
-    const isUnknown = this.#decision === 'COMMIT' && now >= this.#target && this.#field.endedSince(host, this.#began);
+    const isUnknown = this.#decision === 'COMMIT' && now >= this.#target && this.#context.endedSince(host, this.#began);
     for (const owner of data.nothing ?? [])
       if (this.#outcomes?.record(owner, isUnknown ? 'unknown' : 'missed') !== false) this.#stop(owner);
   }
@@ -480,7 +480,7 @@ export class Dispatch {
     this.#dirty ||= this.#outcomes !== null;
     if (slot === -1 || !this.#sliceFor(agent).operation.isMissing(slot)) return;
     this.#sliceFor(agent).operation.stop(slot);
-    if (this.#field.isStopped(agent)) this.#frozen += 1;
+    if (this.#context.isStopped(agent)) this.#frozen += 1;
     else this.#gone += 1;
     this.#dirty = true;
   }
@@ -492,12 +492,12 @@ export class Dispatch {
     const { where, needs } = this.order;
     const { role, agents, clusters, sectors, sample } = where;
     if ([role, agents, clusters, sample, needs].every((each) => each === undefined)) return;
-    const { estimator, places, breakers } = this.#field;
+    const { estimator, places, breakers } = this.#context;
     const { registry } = estimator;
     const { topology } = places;
-    const named = this.#named();
-    const [classes, wanted] = [this.#classes(), new Set(sectors)];
-    const isMeant = (agent: number): boolean => {
+    const named = this.#namedAgents();
+    const [classes, wanted] = [this.#classMask(), new Set(sectors)];
+    const isTargeted = (agent: number): boolean => {
       const sector = topology.sectorOf[topology.clusterOf[agent]!]!;
       if (places.regionOf(sector) !== this.#region || (sectors !== undefined && !wanted.has(sector))) return false;
       return (named === null || named[agent] === 1) && classes[topology.classOf[agent]!] === 1;
@@ -506,25 +506,25 @@ export class Dispatch {
     if (needs !== undefined) {
       const terms = needs.map(({ capability, level = 1 }) => ({ capability, level }));
       const capable = registry.capable(terms);
-      chosen = capable.filter(isMeant);
+      chosen = capable.filter(isTargeted);
       if (capable.length === 0) this.#why = lackingText(registry.lacking(terms));
       else if (chosen.length === 0) this.#why = 'none of the named agents has the capability';
       if (sample !== undefined) {
         // Sample the best of the capable agents, lowest predicted latency first.
         const isRoutable = breakers.routable(now);
-        const isWanted = (agent: number): boolean => isMeant(agent) && isRoutable(agent);
+        const isWanted = (agent: number): boolean => isTargeted(agent) && isRoutable(agent);
         const route = (isGood: (agent: number) => boolean): readonly number[] => {
           const routed = registry.route(terms, sample, { scoreMax: 1_000, isWanted: isGood });
           return routed.ok ? routed.agents : [];
         };
         // Spread concurrent tasks over different agents while idle ones remain.
-        const isTask = this.#isPatient && this.order.verb === 'act';
-        const busy = isTask ? this.#field.atTask() : new Set<number>();
+        const isTask = this.#waitsForCompletion && this.order.verb === 'act';
+        const busy = isTask ? this.#context.busyAgents() : new Set<number>();
         chosen = route((agent) => !busy.has(agent) && isWanted(agent));
         if (chosen.length === 0 && busy.size > 0) chosen = route(isWanted);
         if (isTask) this.picked = chosen;
       }
-    } else if (sample !== undefined) chosen = this.#spread(sample, isMeant);
+    } else if (sample !== undefined) chosen = this.#spreadSample(sample, isTargeted);
     else {
       this.#selected = named;
       return;
@@ -534,9 +534,9 @@ export class Dispatch {
   }
 
   /** Returns a mask of the agents targeted by number, cluster or role, or null if the operation uses none of these. */
-  #named(): Uint8Array | null {
+  #namedAgents(): Uint8Array | null {
     const { role, agents, clusters } = this.order.where;
-    const { topology } = this.#field.places;
+    const { topology } = this.#context.places;
     let each: Iterable<number>;
     if (agents !== undefined) each = agents;
     else if (role !== undefined) return this.#havingRole(role);
@@ -553,7 +553,7 @@ export class Dispatch {
    * that it is instructed once.
    */
   #havingRole(role: mesh.Where['role'] & {}): Uint8Array {
-    const { agents, clusters, lead, coordinator } = this.#field.places.topology;
+    const { agents, clusters, lead, coordinator } = this.#context.places.topology;
     const named = new Uint8Array(agents).fill(role === 'member' ? 1 : 0);
     for (const agent of lead.subarray(0, clusters)) if (agent >= 0) named[agent] = role === 'lead' ? 1 : 0;
     for (const agent of coordinator) if (agent >= 0) named[agent] = role === 'coordinator' ? 1 : 0;
@@ -564,10 +564,10 @@ export class Dispatch {
    * Samples every n-th running agent, from a different offset each time. Up to a quarter of the sample is reserved for agents
    * that contradicted their peers before, together with some of those peers.
    */
-  #spread(sample: number, isMeant: (agent: number) => boolean): readonly number[] {
-    const { registry } = this.#field.estimator;
-    const isUp = (agent: number): boolean => registry.state[agent]! < OFFLINE && isMeant(agent);
-    const { from, again } = this.#field.nextSample();
+  #spreadSample(sample: number, isTargeted: (agent: number) => boolean): readonly number[] {
+    const { registry } = this.#context.estimator;
+    const isUp = (agent: number): boolean => registry.state[agent]! < OFFLINE && isTargeted(agent);
+    const { from, again } = this.#context.nextSample();
     const first = new Set<number>();
     for (const group of again)
       if (first.size + group.length <= sample / 4 && group.every(isUp)) for (const agent of group) first.add(agent);
@@ -577,7 +577,7 @@ export class Dispatch {
     return [...first, ...Array.from({ length: count }, (_, i) => up[Math.floor(((i + from) * up.length) / count)]!)];
   }
 
-  #classes(): Uint8Array {
+  #classMask(): Uint8Array {
     const { classes, agents } = this.order.where;
     if (classes !== undefined) return Uint8Array.from(CLASSES, (each) => (classes.includes(each) ? 1 : 0));
     // People are included only by number or class, never by default.
@@ -586,10 +586,10 @@ export class Dispatch {
 
   #plan(now: number): void {
     this.#planAt += this.#sliceMs; // a late step catches up
-    const { places, estimator, breakers, me } = this.#field;
+    const { places, estimator, breakers, me } = this.#context;
     const { topology } = places;
     const { registry } = estimator;
-    const classes = this.#classes();
+    const classes = this.#classMask();
     const sectors: number[] = [];
     const invited: number[] = [];
     while (this.#todo.length > 0 && invited.length < SLICE_AGENTS - 30 * topology.shape.clustersPerSector) {
@@ -597,11 +597,11 @@ export class Dispatch {
       sectors.push(sector);
       for (const cluster of topology.clustersOf(sector)) {
         if (this.#region !== me && places.regionOf(topology.secondSectorOf[cluster]!) !== me) continue;
-        const isFrozen = this.#field.isFrozen(cluster);
+        const isFrozen = this.#context.isFrozen(cluster);
         let admitted = isFrozen ? 0 : breakers.admitted(cluster, now);
         for (const agent of topology.members(cluster)) {
           if (classes[topology.classOf[agent]!] === 0 || (this.#selected !== null && this.#selected[agent] === 0)) continue;
-          if (this.#field.isNew(agent, now)) continue;
+          if (this.#context.isNew(agent, now)) continue;
           if (admitted > 0) invited.push(agent);
           else {
             // An agent that is frozen or behind an open circuit breaker counts as invited but abstaining.
@@ -617,19 +617,19 @@ export class Dispatch {
     if (invited.length === 0) return;
     const { target, window_ms: windowMs } = this.order;
     if (this.#isModule) {
-      const delayOf = (agent: number): number => Math.max(0, Math.floor(this.#sendAt(agent) - now));
-      const plan = planCalls(registry, { now, windowMs, invited: Uint32Array.from(invited) }, delayOf);
+      const sendDelay = (agent: number): number => Math.max(0, Math.floor(this.#sendAt(agent) - now));
+      const plan = planCalls(registry, { now, windowMs, invited: Uint32Array.from(invited) }, sendDelay);
       estimator.leadsInto(plan.leadMs, plan.invited, now, this.#units, this.#tau);
       return this.#addSlice(plan, sectors, now);
     }
-    const planned = this.#field.planArrival(estimator, {
+    const planned = this.#context.planArrival(estimator, {
       now,
       target,
       windowMs,
       units: this.#units,
       tau: this.#tau,
       invited: Uint32Array.from(invited),
-      ...(FOR_EACH.includes(this.order.verb) ? FOR_EACH_PLAN : {}),
+      ...(UNHEDGED_COMMANDS.includes(this.order.verb) ? UNHEDGED_PLAN : {}),
     });
     if (!planned.ok) {
       this.#unplanned.invited += invited.length;
@@ -637,14 +637,14 @@ export class Dispatch {
       else this.#unplanned.late += invited.length;
       if (planned.reason === 'target-too-soon')
         this.#why = `the target time was too soon: the agents need ${planned.earliest - now} ms; retry, or set a later one`;
-      else this.#why = WHY_NOT[planned.reason] ?? planned.reason;
+      else this.#why = PLAN_FAILURE_TEXT[planned.reason] ?? planned.reason;
       return;
     }
     this.#addSlice(planned.plan, sectors, now);
   }
 
   #addSlice(plan: ArrivalPlan, sectors: readonly number[], now: number): void {
-    const { estimator } = this.#field;
+    const { estimator } = this.#context;
     const { registry } = estimator;
     const slots = plan.invited.length;
     const column = (): Float32Array => new Float32Array(slots);
@@ -661,75 +661,75 @@ export class Dispatch {
     };
     if (this.#epoch !== this.order.epoch || this.#target !== plan.target) slice.operation.slide(this.#target, this.#epoch);
     this.#slices.push(slice);
-    for (const sector of sectors) this.#sliceOf.set(sector, slice);
+    for (const sector of sectors) this.#sliceBySector.set(sector, slice);
     for (let slot = 0; slot < slots; slot++) {
       const agent = plan.invited[slot]!;
-      this.#slotOf[agent] = slot + 1;
+      this.#slotByAgent[agent] = slot + 1;
       if (registry.reverseMs[agent]! > this.#reverseMs) this.#reverseMs = registry.reverseMs[agent]!;
     }
   }
 
   /** Returns the agent's slot, or -1 if it is not invited. */
   #slotFor(agent: number): number {
-    return (this.#slotOf[agent] ?? 0) - 1;
+    return (this.#slotByAgent[agent] ?? 0) - 1;
   }
 
   /** Returns the slice of an agent that has a slot. */
   #sliceFor(agent: number): Slice {
-    const { topology } = this.#field.places;
-    return this.#sliceOf.get(topology.sectorOf[topology.clusterOf[agent]!]!)!;
+    const { topology } = this.#context.places;
+    return this.#sliceBySector.get(topology.sectorOf[topology.clusterOf[agent]!]!)!;
   }
 
   // ---- sending ------------------------------------------------------------------------------------------------------
 
   #send(now: number, out: Effects): void {
     const own = this.#byHost();
-    const standing: { readonly slice: Slice; readonly slot: number }[] = [];
+    const standbySlots: { readonly slice: Slice; readonly slot: number }[] = [];
     for (const slice of this.#slices) {
       const { plan } = slice.operation;
-      for (; nextSendOf(slice) <= now; slice.next++) {
+      for (; nextSendTime(slice) <= now; slice.next++) {
         const slot = plan.order[slice.next]!;
-        if (plan.fate[slot] === SUBSTITUTED) standing.push({ slice, slot });
+        if (plan.fate[slot] === SUBSTITUTED) standbySlots.push({ slice, slot });
         else this.#add(own, plan.invited[slot]!);
       }
-      if (slice.operation.nextHedgeAt <= now) for (const slot of slice.operation.hedgesDue(now)) standing.push({ slice, slot });
+      if (slice.operation.nextHedgeAt <= now) for (const slot of slice.operation.hedgesDue(now)) standbySlots.push({ slice, slot });
     }
-    this.#hedgeSlowest(standing);
+    this.#hedgeSlowest(standbySlots);
     for (const [host, agents] of own.entries()) if (agents.length > 0) this.#prepare(host, agents, null, now, out);
-    if (standing.length > 0) {
-      this.#tellStandbys(standing, now, out);
+    if (standbySlots.length > 0) {
+      this.#instructStandbys(standbySlots, now, out);
       this.#dirty = true;
     }
   }
 
   /** Once the unanswered calls to a module fit within the hedging budget, gives each of them a standby. */
-  #hedgeSlowest(standing: { readonly slice: Slice; readonly slot: number }[]): void {
+  #hedgeSlowest(standbySlots: { readonly slice: Slice; readonly slot: number }[]): void {
     const { hedge = 0 } = this.order;
     if (hedge === 0 || this.#hasHedged || this.isPlanning) return;
     const tallies = this.#slices.map(({ operation }) => operation.tally());
     const sum = (key: 'invited' | 'transit'): number => tallies.reduce((total, tally) => total + tally[key], 0);
     if (sum('transit') > Math.min(hedge / 1_000, 0.5) * sum('invited')) return;
     this.#hasHedged = true;
-    const { state, topology } = this.#field.estimator.registry;
+    const { state, topology } = this.#context.estimator.registry;
     const taken = new Set<number>();
     for (const slice of this.#slices) {
       const { operation } = slice;
       const isFree = (agent: number): boolean =>
         state[agent]! < OFFLINE &&
         !taken.has(agent) &&
-        !this.#field.isStopped(agent) &&
+        !this.#context.isStopped(agent) &&
         (this.#slotFor(agent) === -1 || operation.isReady(this.#slotFor(agent)));
       for (const [slot, agent] of operation.plan.invited.entries()) {
         const standby = operation.isMissing(slot) && !operation.isReady(slot) ? topology.standbyOf(agent, isFree) : -1;
         if (standby === -1) continue;
         taken.add(standby);
         operation.hedge(slot, standby);
-        standing.push({ slice, slot });
+        standbySlots.push({ slice, slot });
       }
     }
   }
 
-  #tellStandbys(slots: readonly { readonly slice: Slice; readonly slot: number }[], now: number, out: Effects): void {
+  #instructStandbys(slots: readonly { readonly slice: Slice; readonly slot: number }[], now: number, out: Effects): void {
     const agents = this.#byHost();
     const owners = this.#byHost();
     for (const { slice, slot } of slots) {
@@ -741,11 +741,11 @@ export class Dispatch {
   }
 
   #byHost(): number[][] {
-    return this.#field.places.layout.hosts.map(() => []);
+    return this.#context.places.layout.hosts.map(() => []);
   }
 
   #add(byHost: number[][], agent: number): number {
-    const { places } = this.#field;
+    const { places } = this.#context;
     const host = places.hostOf(places.topology.clusterOf[agent]!);
     byHost[host]!.push(agent);
     return host;
@@ -754,8 +754,8 @@ export class Dispatch {
   #prepare(host: number, agents: readonly number[], owners: readonly number[] | null, now: number, out: Effects): void {
     const { operation, verb, payload, weight, tokens, window_ms: windowMs, priority, timing } = this.order;
     for (const agent of agents) this.#outcomes?.pending.add(agent);
-    const [epoch, target, sent] = [this.#epoch, this.#on(host, this.#target, now), this.#on(host, now, now)];
-    const audience = this.#field.places.layout.hosts[host]!;
+    const [epoch, target, sent] = [this.#epoch, this.#toHostTime(host, this.#target, now), this.#toHostTime(host, now, now)];
+    const audience = this.#context.places.layout.hosts[host]!;
     // With a `timing`, all messages to a host use the same priority, so that a decision cannot overtake its prepare.
     const level = timing === undefined ? (Math.max(2, priority) as 2 | 3) : 2;
     // Agents are encoded as (first, count) pairs, so half of `ROWS_MAX` fits even if no two numbers are consecutive.
@@ -772,7 +772,7 @@ export class Dispatch {
         payload,
         weight,
         tokens,
-        runs: runsOf(part),
+        runs: encodeRuns(part),
         ...stands,
         ...(timing === undefined ? {} : { timing }),
       };
@@ -795,7 +795,7 @@ export class Dispatch {
         agents: each,
         stands_for: owners[host]!,
       };
-      const audience = this.#field.places.layout.hosts[host]!;
+      const audience = this.#context.places.layout.hosts[host]!;
       out.send({ contract: mesh.RetimeIntent, data, audience, subject: operation, priority: 3 });
     }
   }
@@ -803,7 +803,7 @@ export class Dispatch {
   // ---- counting and learning ----------------------------------------------------------------------------------------
 
   #answer(agent: number, answer: string): void {
-    this.#answerOf.set(agent, answer);
+    this.#answerByAgent.set(agent, answer);
     const known = this.#answers.get(answer);
     if (known !== undefined) known.count += 1;
     else if (this.#answers.size < ANSWERS_MAX) this.#answers.set(answer, { count: 1, example: agent });
@@ -828,19 +828,19 @@ export class Dispatch {
       sum.extra += each.counts.extraSends;
       if (tally.transit + counts[LATE_JOIN]! > 0) readyAt = Math.max(readyAt, this.#readyAt(each, now));
     }
-    const why = this.#whyNot();
+    const why = this.#absenceReasons();
     const answers = [...this.#answers].map(([answer, { count, example }]) => ({ answer, count, example }));
     const data: mesh.Tally = {
       operation,
       epoch: this.#epoch,
       coordinator: this.#region,
-      by: this.#field.me,
+      by: this.#context.me,
       sequence: (this.#sequence += 1),
       ...sum,
       ready_at: readyAt,
-      heard_at: this.#heardAt,
-      unheard: this.#unheard,
-      ...(this.#outcomes === null ? {} : { outcomes: this.#outcomes.of(sum.invited) }),
+      heard_at: this.#reportsDueAt,
+      unheard: this.#outstandingReports,
+      ...(this.#outcomes === null ? {} : { outcomes: this.#outcomes.totals(sum.invited) }),
       ...(answers.length > 0 ? { answers } : {}),
       ...(why === '' ? {} : { why }),
     };
@@ -850,16 +850,16 @@ export class Dispatch {
   }
 
   /** Describes the known reasons why agents are missing. */
-  #whyNot(): string {
-    const { places } = this.#field;
-    const isOnce = this.order.verb === 'act';
-    const ended = places.layout.hosts.flatMap((_, host) => (this.#field.endedSince(host, this.#began) ? [`host/${host}`] : []));
+  #absenceReasons(): string {
+    const { places } = this.#context;
+    const isAtMostOnce = this.order.verb === 'act';
+    const ended = places.layout.hosts.flatMap((_, host) => (this.#context.endedSince(host, this.#began) ? [`host/${host}`] : []));
     return [
       this.#why,
       this.#frozen === 0 ? '' : `${this.#frozen} frozen or halted: thaw or resume them`,
       this.#gone === 0
         ? ''
-        : `${this.#gone} went offline or stopped responding: heal them, ${isOnce ? 'check for partial work, ' : ''}then retry`,
+        : `${this.#gone} went offline or stopped responding: heal them, ${isAtMostOnce ? 'check for partial work, ' : ''}then retry`,
       ended.length === 0 ? '' : `${ended.join(' and ')} exited during the operation; retry when the agents have restarted`,
     ]
       .filter((each) => each !== '')
@@ -884,15 +884,15 @@ export class Dispatch {
    * shifts a whole host, and neither should be blamed on a cluster.
    */
   #medians({ operation: { plan }, depth, total }: Slice): ReadonlyMap<number, number> {
-    const { estimator, places } = this.#field;
+    const { estimator, places } = this.#context;
     const { classOf } = places.topology;
     const all = new Map<number, number[]>();
     for (let slot = 0; slot < plan.invited.length; slot++) {
       if (total[slot] === 0) continue;
       const agent = plan.invited[slot]!;
-      const key = this.#groupOf(agent);
+      const key = this.#groupKey(agent);
       const known = all.get(key) ?? [];
-      if (known.length >= MEDIAN_OF) continue;
+      if (known.length >= MEDIAN_SAMPLES) continue;
       if (known.length === 0) all.set(key, known);
       known.push(total[slot]! / estimator.centralMs(agent, depth[slot]!, this.#units[classOf[agent]!]!));
     }
@@ -901,97 +901,97 @@ export class Dispatch {
     return medians;
   }
 
-  #groupOf(agent: number): number {
-    const { topology } = this.#field.places;
-    return this.#field.places.hostOf(topology.clusterOf[agent]!) * CLASSES.length + topology.classOf[agent]!;
+  #groupKey(agent: number): number {
+    const { topology } = this.#context.places;
+    return this.#context.places.hostOf(topology.clusterOf[agent]!) * CLASSES.length + topology.classOf[agent]!;
   }
 
   /** Learns from the next clusters of the current slice. Returns false when no slices remain. */
   #learn(now: number, out: Effects): boolean {
-    if (this.#lesson === null) {
+    if (this.#learning === null) {
       const slice = this.#slices.shift();
       if (slice === undefined) return false;
-      this.#lesson = { slice, next: 0, usual: this.#medians(slice), answers: new Map() };
+      this.#learning = { slice, next: 0, usual: this.#medians(slice), answers: new Map() };
       return true;
     }
-    const lesson = this.#lesson;
-    const { invited } = lesson.slice.operation.plan;
-    const { clusterOf } = this.#field.places.topology;
+    const pass = this.#learning;
+    const { invited } = pass.slice.operation.plan;
+    const { clusterOf } = this.#context.places.topology;
     // The agents of a cluster have consecutive slots.
-    for (const until = Math.min(invited.length, lesson.next + LEARNED_AGENTS); lesson.next < until;) {
-      const from = lesson.next;
+    for (const until = Math.min(invited.length, pass.next + LEARNED_AGENTS); pass.next < until;) {
+      const from = pass.next;
       const cluster = clusterOf[invited[from]!]!;
-      while (lesson.next < invited.length && clusterOf[invited[lesson.next]!] === cluster) lesson.next += 1;
-      this.#learnCluster(lesson, cluster, from, now, out);
+      while (pass.next < invited.length && clusterOf[invited[pass.next]!] === cluster) pass.next += 1;
+      this.#learnCluster(pass, cluster, from, now, out);
     }
-    if (lesson.next === invited.length) {
-      this.#lesson = null;
-      if (lesson.answers.size > 0) this.#field.onAnswers(canonicalJson(this.order.payload), lesson.answers, now, out);
+    if (pass.next === invited.length) {
+      this.#learning = null;
+      if (pass.answers.size > 0) this.#context.onAnswers(canonicalJson(this.order.payload), pass.answers, now, out);
     }
-    return this.#lesson !== null || this.#slices.length > 0;
+    return this.#learning !== null || this.#slices.length > 0;
   }
 
   /** Learns from one cluster, which has the slots from `from` up to `next`. */
-  #learnCluster({ slice, next, usual, answers }: Lesson, cluster: number, from: number, now: number, out: Effects): void {
+  #learnCluster({ slice, next, usual, answers }: LearningPass, cluster: number, from: number, now: number, out: Effects): void {
     const { operation, depth, forward, wait, service, total } = slice;
-    const { estimator, breakers, accuracy, places } = this.#field;
+    const { estimator, breakers, accuracy, places } = this.#context;
     const { registry } = estimator;
     const { classOf } = places.topology;
     const { plan } = operation;
     let [done, failed] = [0, 0];
     const residuals: number[] = [];
     const host = places.hostOf(cluster);
-    const [hasEnded, isBusy] = [this.#field.endedSince(host, plan.now), this.#field.isBusy(host, now)];
+    const [hasEnded, isBusy] = [this.#context.endedSince(host, plan.now), this.#context.isBusy(host, now)];
     for (let slot = from; slot < next; slot++) {
       const agent = plan.invited[slot]!;
       if (plan.fate[slot] === ABSTAIN || plan.fate[slot] === SUBSTITUTED) continue; // known to be down, so it was not instructed
       const answered = operation.hasAnswered(slot);
       // An agent that is still working has not failed; otherwise its host would have reported it as stopped.
       if (!answered && !operation.isStopped(slot)) continue;
-      if (!answered && (hasEnded || isBusy || this.#field.isStopped(agent))) continue;
+      if (!answered && (hasEnded || isBusy || this.#context.isStopped(agent))) continue;
       if (!answered && now < plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]!) continue;
       if (!answered && this.#lateMs > 0) continue; // the dispatch itself ran late, so the agent is not blamed
       if (answered) done += 1;
       else failed += 1;
       registry.record(agent, now, answered);
-      const answer = this.#answerOf.get(agent);
+      const answer = this.#answerByAgent.get(agent);
       if (answer !== undefined) answers.set(agent, answer);
       if (total[slot] === 0 || classOf[agent] === HUMAN || registry.observations[agent]! < SETTLED_AFTER) continue;
-      const median = usual.get(this.#groupOf(agent)) ?? 1;
+      const median = usual.get(this.#groupKey(agent)) ?? 1;
       const expected = estimator.centralMs(agent, depth[slot]!, this.#units[classOf[agent]!]!) * median;
-      residuals.push(Math.abs(total[slot]! - expected) < MOVED_MS ? 0 : naturalLog(total[slot]! / expected));
+      residuals.push(Math.abs(total[slot]! - expected) < SHIFT_MS_MIN ? 0 : naturalLog(total[slot]! / expected));
     }
     if (this.#isAborted && !this.#isModule) return; // after an abort, missing replies mean nothing
-    this.#field.onOpened(breakers.record(cluster, done, failed, now));
+    this.#context.onOpened(breakers.record(cluster, done, failed, now));
     // A module's calls take as long as its work does, so a shift says nothing about the cluster.
     const moved = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
-    if (moved === 'frozen') this.#field.onCoordinated(cluster, now, out);
-    const seen = this.#seen;
+    if (moved === 'frozen') this.#context.onCoordinated(cluster, now, out);
+    const observation = this.#observation;
     for (let slot = from; slot < next; slot++) {
       if (total[slot] === 0) continue;
-      seen.agent = plan.invited[slot]!;
-      seen.depthBucket = depth[slot]!;
-      seen.units = this.#units[classOf[seen.agent]!]!;
-      seen.forwardMs = Number.isNaN(forward[slot]) ? null : forward[slot]!;
-      seen.waitMs = wait[slot]!;
-      seen.serviceMs = service[slot]!;
-      seen.reverseMs = slice.reverse[slot]!;
-      seen.totalMs = total[slot]!;
-      const agentClass = classOf[seen.agent]!;
-      accuracy.planned(registry.observations[seen.agent]!, this.#permille[agentClass]!, total[slot]! <= plan.leadMs[slot]!);
+      observation.agent = plan.invited[slot]!;
+      observation.depthBucket = depth[slot]!;
+      observation.units = this.#units[classOf[observation.agent]!]!;
+      observation.forwardMs = Number.isNaN(forward[slot]) ? null : forward[slot]!;
+      observation.waitMs = wait[slot]!;
+      observation.serviceMs = service[slot]!;
+      observation.reverseMs = slice.reverse[slot]!;
+      observation.totalMs = total[slot]!;
+      const agentClass = classOf[observation.agent]!;
+      accuracy.recordPrediction(registry.observations[observation.agent]!, this.#permille[agentClass]!, total[slot]! <= plan.leadMs[slot]!);
       if (agentClass === 0) {
-        const expected = slice.half * estimator.centralMs(seen.agent, seen.depthBucket, seen.units);
-        accuracy.near(Math.abs(total[slot]! - expected) <= NEAR_MS);
+        const expected = slice.half * estimator.centralMs(observation.agent, observation.depthBucket, observation.units);
+        accuracy.recordPrecision(Math.abs(total[slot]! - expected) <= NEAR_MS);
       }
       // The first real call replaces the estimate that was based on transport latency alone.
-      if (this.#isModule && registry.serviceMs[seen.agent]! <= UNMEASURED_MS && seen.serviceMs > 10 * UNMEASURED_MS)
-        [registry.serviceMs[seen.agent], registry.observations[seen.agent]] = [seen.serviceMs, 0];
-      if (moved === 'steady') estimator.observe(seen);
+      if (this.#isModule && registry.serviceMs[observation.agent]! <= UNMEASURED_MS && observation.serviceMs > 10 * UNMEASURED_MS)
+        [registry.serviceMs[observation.agent], registry.observations[observation.agent]] = [observation.serviceMs, 0];
+      if (moved === 'steady') estimator.observe(observation);
     }
   }
 }
 
-function nextSendOf({ operation: { plan }, next }: Slice): number {
+function nextSendTime({ operation: { plan }, next }: Slice): number {
   return next >= plan.order.length ? Infinity : plan.now + plan.sendInMs[plan.order[next]!]!;
 }
 

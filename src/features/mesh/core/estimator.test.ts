@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
 import { seededRandom } from '../../../core/kernel/index.ts';
-import { anomaliesOf, freezeIfCoordinated } from './anomaly.ts';
+import { detectAnomalies, freezeIfCoordinated } from './anomaly.ts';
 import { criticalTau, Estimator, type Observation } from './estimator.ts';
 import { Registry } from './registry.ts';
 import { Topology } from './topology.ts';
 
 const mesh = (): Estimator => {
   const registry = new Registry(new Topology({ sectors: 1, clustersPerSector: 2, agentsPerCluster: 10 }, [0, 20, 0, 0, 0, 0]));
-  for (let agent = 0; agent < 20; agent++) registry.heard(agent, 0, 0);
+  for (let agent = 0; agent < 20; agent++) registry.recordHeartbeat(agent, 0, 0);
   return new Estimator(registry);
 };
 
@@ -62,7 +62,7 @@ test('each class learns what payload costs it, and interpolates between what it 
 
 test('what is told of a queue counts for ten seconds', () => {
   const estimator = mesh();
-  estimator.registry.heard(0, 1_000, 30);
+  estimator.registry.recordHeartbeat(0, 1_000, 30);
   expect([estimator.depthBucket(0, 2_000), estimator.depthBucket(0, 11_001)]).toEqual([6, 8]);
   for (const [depth, bucket] of [
     [0, 0],
@@ -75,7 +75,7 @@ test('what is told of a queue counts for ten seconds', () => {
     [33, 7],
     [60_000, 7],
   ] as const) {
-    estimator.registry.heard(1, 5_000, depth);
+    estimator.registry.recordHeartbeat(1, 5_000, depth);
     expect(estimator.depthBucket(1, 5_000)).toBe(bucket);
   }
 });
@@ -125,10 +125,10 @@ test('twice the usual impedance is a spike, and an agent that nobody can predict
     const serviceMs = i % 2 === 0 ? 10 : 2_000;
     estimator.observe(steady(1, { serviceMs, totalMs: 40 + serviceMs }));
   }
-  expect(anomaliesOf(estimator, 0)).toEqual([]);
+  expect(detectAnomalies(estimator, 0)).toEqual([]);
   registry.setImpedance(0, 260);
-  expect(anomaliesOf(estimator, 0)).toEqual(['spike']);
-  expect(anomaliesOf(estimator, 1)).toContain('unstable');
+  expect(detectAnomalies(estimator, 0)).toEqual(['spike']);
+  expect(detectAnomalies(estimator, 1)).toContain('unstable');
 });
 
 test('a refresh brings impedance, score and state up to what was learned, and a late host comes on top', () => {

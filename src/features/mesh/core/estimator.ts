@@ -16,14 +16,14 @@ import type { Registry } from './registry.ts';
 /** The quantiles tracked per class. Values between them are interpolated. */
 export const TAUS: readonly number[] = [0.5, 0.9, 0.95, 0.99, 0.999];
 /** The quantiles of log(measured / predicted) that are tracked per agent. */
-const OWN_TAUS: readonly number[] = [0.1, 0.5, 0.9];
+const AGENT_TAUS: readonly number[] = [0.1, 0.5, 0.9];
 /**
  * The minimum step for each of `TAUS`, in log space. Where samples are dense, a small step converges within a thousand of them.
  */
 const STEPS_MIN: readonly number[] = [0.0005, 0.003, 0.005, 0.01, 0.02];
 /** The prior (measured / predicted) at each of `TAUS`, for a class without measurements. It errs on the early side. */
 const PRIOR_RATIOS: readonly number[] = [1, 1.8, 2.2, 3.5, 6];
-const WAITS = 9; // queue depth buckets: 0, 1, 2, 3-4, 5-8, 9-16, 17-32, more, unknown
+const DEPTH_BUCKETS = 9; // queue depth buckets: 0, 1, 2, 3-4, 5-8, 9-16, 17-32, more, unknown
 const UNKNOWN_DEPTH = 8;
 const DEPTH_MAX_AGE_MS = 10_000; // two heartbeats; an older queue depth is treated as unknown
 const KNOTS = 17; // points of the payload curve: 0, 1, 2, 4 ... 32,768 units, linear between them
@@ -67,8 +67,8 @@ export function quantileStep(tau: number, isCovered: boolean, step: number): num
 export class Estimator {
   readonly registry: Registry;
   // Queue wait by class and depth bucket, in multiples of the service time.
-  readonly #wait = new Float64Array(CLASSES.length * WAITS);
-  readonly #waitSeen = new Float64Array(CLASSES.length * WAITS);
+  readonly #wait = new Float64Array(CLASSES.length * DEPTH_BUCKETS);
+  readonly #waitSeen = new Float64Array(CLASSES.length * DEPTH_BUCKETS);
   readonly #curve = new Float64Array(CLASSES.length * KNOTS);
   readonly #curveSeen = new Float64Array(CLASSES.length * KNOTS);
   readonly #logRatio = new Float64Array(CLASSES.length * TAUS.length);
@@ -82,7 +82,7 @@ export class Estimator {
     this.registry = registry;
     const depths = [0, 1, 2, 3.5, 6.5, 12, 24, 40, 1];
     for (let agentClass = 0; agentClass < CLASSES.length; agentClass++) {
-      this.#wait.set(depths, agentClass * WAITS);
+      this.#wait.set(depths, agentClass * DEPTH_BUCKETS);
       for (let knot = 0; knot < KNOTS; knot++)
         this.#curve[agentClass * KNOTS + knot] = 1 + PRIOR_UNIT_SHARE[agentClass]! * (knot === 0 ? 0 : 1 << (knot - 1));
       this.#logRatio.set(PRIOR_RATIOS.map(naturalLog), agentClass * TAUS.length);
@@ -92,13 +92,13 @@ export class Estimator {
 
   depthBucket(agent: number, now: number): number {
     if (now - this.registry.queueAt[agent]! > DEPTH_MAX_AGE_MS) return UNKNOWN_DEPTH;
-    return bucketOf(this.registry.queueDepth[agent]!);
+    return queueDepthBucket(this.registry.queueDepth[agent]!);
   }
 
   /** Returns the central estimate of the lead, without the safety margin of a quantile. */
   centralMs(agent: number, depthBucket: number, units: number): number {
     const agentClass = this.registry.topology.classOf[agent]!;
-    const factor = this.payloadFactor(agentClass, units) + this.#wait[agentClass * WAITS + depthBucket]!;
+    const factor = this.payloadFactor(agentClass, units) + this.#wait[agentClass * DEPTH_BUCKETS + depthBucket]!;
     const { forwardMs, wakeLateMs, serviceMs } = this.registry;
     return forwardMs[agent]! + wakeLateMs[agent]! + serviceMs[agent]! * factor;
   }
@@ -120,20 +120,20 @@ export class Estimator {
   leadsInto(leads: Float32Array, agents: Uint32Array, now: number, units: ArrayLike<number>, tau: ArrayLike<number>): void {
     const { forwardMs, wakeLateMs, serviceMs, queueAt, queueDepth, observations, topology } = this.registry;
     const { classOf } = topology;
-    const factors = new Float64Array(CLASSES.length * WAITS);
+    const factors = new Float64Array(CLASSES.length * DEPTH_BUCKETS);
     const ratios = new Float64Array(CLASSES.length);
     for (let agentClass = 0; agentClass < CLASSES.length; agentClass++) {
       ratios[agentClass] = this.ratio(agentClass, tau[agentClass]!);
       const payload = this.payloadFactor(agentClass, units[agentClass]!);
-      for (let bucket = 0; bucket < WAITS; bucket++)
-        factors[agentClass * WAITS + bucket] = payload + this.#wait[agentClass * WAITS + bucket]!;
+      for (let bucket = 0; bucket < DEPTH_BUCKETS; bucket++)
+        factors[agentClass * DEPTH_BUCKETS + bucket] = payload + this.#wait[agentClass * DEPTH_BUCKETS + bucket]!;
     }
     const oldest = now - DEPTH_MAX_AGE_MS;
     for (let i = 0; i < agents.length; i++) {
       const agent = agents[i]!;
       const agentClass = classOf[agent]!;
-      const bucket = queueAt[agent]! < oldest ? UNKNOWN_DEPTH : bucketOf(queueDepth[agent]!);
-      const central = forwardMs[agent]! + wakeLateMs[agent]! + serviceMs[agent]! * factors[agentClass * WAITS + bucket]!;
+      const bucket = queueAt[agent]! < oldest ? UNKNOWN_DEPTH : queueDepthBucket(queueDepth[agent]!);
+      const central = forwardMs[agent]! + wakeLateMs[agent]! + serviceMs[agent]! * factors[agentClass * DEPTH_BUCKETS + bucket]!;
       const cold = observations[agent]! < COLD.length ? this.coldFactor(agent, tau[agentClass]!) : 1;
       leads[i] = central * ratios[agentClass]! * cold;
     }
@@ -161,7 +161,7 @@ export class Estimator {
 
   /** Returns the class's service time for this payload as a multiple of that for an empty one. */
   payloadFactor(agentClass: number, units: number): number {
-    const { knot, share } = knotOf(units);
+    const { knot, share } = locateKnot(units);
     const at = agentClass * KNOTS + knot;
     return this.#curve[at]! * (1 - share) + this.#curve[Math.min(at + 1, agentClass * KNOTS + KNOTS - 1)]! * share;
   }
@@ -191,37 +191,37 @@ export class Estimator {
    * Updates the estimates from one observation. Returns log(measured / predicted), or null if the cluster is frozen or the
    * durations are invalid.
    */
-  observe(seen: Observation): number | null {
+  observe(observation: Observation): number | null {
     const { registry } = this;
-    const { agent, units } = seen;
+    const { agent, units } = observation;
     const agentClass = registry.topology.classOf[agent]!;
-    if (!(seen.totalMs > 0) || !(seen.waitMs >= 0) || !(seen.serviceMs >= 0) || seen.totalMs === Infinity) return null;
-    const central = this.centralMs(agent, seen.depthBucket, units);
-    const residual = clampLog(naturalLog(seen.totalMs / central), 4);
+    if (!(observation.totalMs > 0) || !(observation.waitMs >= 0) || !(observation.serviceMs >= 0) || observation.totalMs === Infinity) return null;
+    const central = this.centralMs(agent, observation.depthBucket, units);
+    const residual = clampLog(naturalLog(observation.totalMs / central), 4);
     if (this.#frozen.has(registry.topology.clusterOf[agent]!)) return null;
     // The durations that an agent reports cannot exceed the time that the coordinator observed.
-    const wait = Math.min(seen.waitMs, seen.totalMs);
-    const service = Math.min(seen.serviceMs, seen.totalMs - wait);
+    const wait = Math.min(observation.waitMs, observation.totalMs);
+    const service = Math.min(observation.serviceMs, observation.totalMs - wait);
 
     const count = registry.observations[agent]!;
-    this.#track(agentClass, agent, residual, count);
+    this.#trackQuantiles(agentClass, agent, residual, count);
     // A sample on the same side as an already displaced median indicates a real change, so adapt faster.
     const median = registry.residual[agent * 3 + 1]!;
     const isShift = count > COLD.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
-    if (seen.forwardMs !== null && seen.forwardMs > 0)
-      registry.forwardMs[agent]! *= naturalExp(gain * clampLog(naturalLog(seen.forwardMs / registry.forwardMs[agent]!), 1));
+    if (observation.forwardMs !== null && observation.forwardMs > 0)
+      registry.forwardMs[agent]! *= naturalExp(gain * clampLog(naturalLog(observation.forwardMs / registry.forwardMs[agent]!), 1));
     const reverse = registry.reverseMs[agent]!;
-    registry.reverseMs[agent] = reverse + gain * (Math.min(seen.reverseMs, CLAMP * reverse + 1) - reverse);
+    registry.reverseMs[agent] = reverse + gain * (Math.min(observation.reverseMs, CLAMP * reverse + 1) - reverse);
     const level = registry.serviceMs[agent]!;
     if (service > 0) {
-      const { knot, share } = knotOf(units);
-      const off = clampLog(naturalLog(service / (level * this.payloadFactor(agentClass, units))), 1);
-      registry.serviceMs[agent] = level * naturalExp(gain * off);
-      this.#bend(agentClass * KNOTS + knot, 1 - share, off);
-      if (share > 0) this.#bend(agentClass * KNOTS + knot + 1, share, off);
+      const { knot, share } = locateKnot(units);
+      const logError = clampLog(naturalLog(service / (level * this.payloadFactor(agentClass, units))), 1);
+      registry.serviceMs[agent] = level * naturalExp(gain * logError);
+      this.#adjustCurve(agentClass * KNOTS + knot, 1 - share, logError);
+      if (share > 0) this.#adjustCurve(agentClass * KNOTS + knot + 1, share, logError);
     }
-    const waitAt = agentClass * WAITS + seen.depthBucket;
+    const waitAt = agentClass * DEPTH_BUCKETS + observation.depthBucket;
     const waits = (this.#waitSeen[waitAt]! += 1);
     const expected = this.#wait[waitAt]!;
     this.#wait[waitAt] =
@@ -234,17 +234,17 @@ export class Estimator {
    * Adjusts one knot of a class's payload curve. Knot 0 stays at 1, because an agent's `serviceMs` is its time for an empty
    * payload.
    */
-  #bend(at: number, weight: number, off: number): void {
+  #adjustCurve(at: number, weight: number, logError: number): void {
     if (at % KNOTS === 0) return;
     const seen = (this.#curveSeen[at]! += weight);
-    this.#curve[at]! *= 1 + Math.max(CURVE_GAIN_MIN, 1 / (20 + seen)) * weight * off;
+    this.#curve[at]! *= 1 + Math.max(CURVE_GAIN_MIN, 1 / (20 + seen)) * weight * logError;
   }
 
-  #track(agentClass: number, agent: number, residual: number, count: number): void {
+  #trackQuantiles(agentClass: number, agent: number, residual: number, count: number): void {
     const { residual: own } = this.registry;
     const gain = count === 0 ? 0 : 0.15;
-    for (let i = 0; i < OWN_TAUS.length; i++)
-      own[agent * 3 + i]! += gain * (residual > own[agent * 3 + i]! ? OWN_TAUS[i]! : OWN_TAUS[i]! - 1);
+    for (let i = 0; i < AGENT_TAUS.length; i++)
+      own[agent * 3 + i]! += gain * (residual > own[agent * 3 + i]! ? AGENT_TAUS[i]! : AGENT_TAUS[i]! - 1);
     const seen = (this.#seen[agentClass]! += 1);
     const at = agentClass * TAUS.length;
     const [stepMax, weight] = [1 / (10 + seen / 10), 1 / Math.min(COVERAGE_WINDOW, 100 + seen)];
@@ -261,7 +261,7 @@ export class Estimator {
   }
 }
 
-function bucketOf(depth: number): number {
+function queueDepthBucket(depth: number): number {
   return depth <= 2 ? depth : Math.min(7, 33 - Math.clz32(depth - 1));
 }
 
@@ -271,7 +271,7 @@ export function clampLog(value: number, times: number): number {
   return Math.max(-most, Math.min(most, value));
 }
 
-function knotOf(units: number): { readonly knot: number; readonly share: number } {
+function locateKnot(units: number): { readonly knot: number; readonly share: number } {
   if (!(units >= 0)) assert(false, `a payload of ${units} units`);
   const kept = Math.min(units, PAYLOAD_MAX);
   if (kept < 1) return { knot: 0, share: kept };

@@ -30,7 +30,7 @@ export class History {
   }
 
   /** Records the current figures, indexed by sector. It may be called any number of times a minute. */
-  take(now: number, active: readonly number[], members: readonly number[], impedanceMs: readonly number[]): void {
+  record(now: number, active: readonly number[], members: readonly number[], impedanceMs: readonly number[]): void {
     const minute = Math.floor(now / MINUTE_MS);
     if (minute < this.#minute) return;
     const isNew = minute > this.#minute;
@@ -50,7 +50,7 @@ export class History {
   }
 
   /** Returns a sector's last `minutes` samples, oldest first. `index` is its position among this coordinator's sectors. */
-  of(index: number, minutes: number): readonly Sample[] {
+  samples(index: number, minutes: number): readonly Sample[] {
     const samples: Sample[] = [];
     for (
       let minute = Math.max(this.#since[index]!, this.#minute - Math.min(minutes, MINUTES) + 1);

@@ -6,7 +6,7 @@
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Registry } from './registry.ts';
 
-export type HeartbeatTaken =
+export type HeartbeatResult =
   | { readonly ok: true; readonly alive: number; readonly gone: number }
   | { readonly ok: false; readonly reason: 'wrong-length' | 'row-outside' | 'old' };
 
@@ -14,13 +14,13 @@ export type HeartbeatTaken =
  * Applies one heartbeat. `agents[i]` is the mesh-wide number of the host's i-th agent, and `offsetMs` is the host's clock minus
  * the local one.
  */
-export function takeHostHeartbeat(
+export function applyHostHeartbeat(
   registry: Registry,
   agents: ArrayLike<number>,
   heartbeat: mesh.HostHeartbeat,
   offsetMs: number,
   last: { sequence: number },
-): HeartbeatTaken {
+): HeartbeatResult {
   const { alive, rows, sequence } = heartbeat;
   if (sequence <= last.sequence) return { ok: false, reason: 'old' };
   if (alive.length !== Math.ceil(agents.length / 8)) return { ok: false, reason: 'wrong-length' };
@@ -31,10 +31,10 @@ export function takeHostHeartbeat(
   for (let i = 0; i < agents.length; i++) {
     const agent = agents[i]!;
     if ((alive[i >>> 3]! & (1 << (i & 7))) !== 0) {
-      registry.heard(agent, at);
+      registry.recordHeartbeat(agent, at);
       registry.wakeLateMs[agent] = heartbeat.wakeLateMs;
       up += 1;
-    } else if (registry.stateOf(agent) === 'active' || registry.stateOf(agent) === 'degraded') {
+    } else if (registry.healthState(agent) === 'active' || registry.healthState(agent) === 'degraded') {
       registry.setState(agent, 'offline');
       gone += 1;
     }

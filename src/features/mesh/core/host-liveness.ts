@@ -8,8 +8,8 @@ import { fromBase64 } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { HealthCounts } from '../../../core/structures/index.ts';
 import { ClockBound, type ClockEstimate } from './clock-bound.ts';
-import { takeHostHeartbeat } from './host-heartbeat.ts';
-import { hostPart, runsOf } from './places.ts';
+import { applyHostHeartbeat } from './host-heartbeat.ts';
+import { hostPart, encodeRuns } from './places.ts';
 import { OFFLINE } from './registry.ts';
 import { SERVING_PERMILLE } from './service.ts';
 import { BEAT_MS, type Region } from './region.ts';
@@ -80,7 +80,7 @@ export class HostLiveness {
     this.#hosts[host]!.clock = new ClockBound();
   }
 
-  clockOf(host: number, now: number): ClockEstimate {
+  hostClock(host: number, now: number): ClockEstimate {
     const { clock, claimedMs } = this.#hosts[host]!;
     return clock.withClaim(claimedMs, now) ?? { offsetMs: 0, boundMs: claimedMs };
   }
@@ -98,7 +98,7 @@ export class HostLiveness {
     host.claimedMs = data.clock_bound_us === undefined ? Infinity : data.clock_bound_us / 1_000;
     if (data.beat_at > 0) {
       const exchange = { sent: data.beat_at, received: data.beat_heard, answered: data.at, returned: now };
-      if (host.clock.hear(exchange) === 'jumped') this.#listener.onClockJump(data.host, now, out);
+      if (host.clock.addExchange(exchange) === 'jumped') this.#listener.onClockJump(data.host, now, out);
     }
     if (data.agents !== agents.length) {
       // The host was lost and is back, or missed that the mesh grew. Another coordinator may be about to update it.
@@ -108,10 +108,10 @@ export class HostLiveness {
       return;
     }
     host.differs = 0;
-    const { offsetMs } = this.clockOf(data.host, now);
+    const { offsetMs } = this.hostClock(data.host, now);
     const rows = data.index.map((index, i) => ({ index, queueDepth: data.depth[i] ?? 0, queueAgeMs: data.age_ms[i] ?? 0 }));
     const beat = { at: data.at, sequence: data.sequence, alive, rows, wakeLateMs: data.wake_late_us / 1_000 };
-    if (!takeHostHeartbeat(this.#region.registry, agents, beat, offsetMs, host).ok) return;
+    if (!applyHostHeartbeat(this.#region.registry, agents, beat, offsetMs, host).ok) return;
     host.heardAt = now;
     host.wakeLateMs = beat.wakeLateMs;
     host.isLost = false;
@@ -153,7 +153,7 @@ export class HostLiveness {
         for (const cluster of topology.clustersOf(sector))
           if (isDown(this.#region.registry.counts(cluster))) down.add(`cluster/${cluster}`);
     }
-    this.#region.outages.look(down, now, out);
+    this.#region.outages.update(down, now, out);
   }
 
   moved({ clusters, hosts }: mesh.Moved, out: Effects): void {
@@ -167,7 +167,7 @@ export class HostLiveness {
   #assign(host: number, now: number, out: Effects): void {
     const data: mesh.Adopt = {
       number: `home/${this.#region.me}/${host}/${now}`,
-      runs: runsOf(this.#region.places.agentsOn(host)),
+      runs: encodeRuns(this.#region.places.agentsOn(host)),
     };
     out.send({ contract: mesh.AdoptIntent, data, audience: this.#region.places.layout.hosts[host]!, subject: data.number });
   }

@@ -4,16 +4,16 @@
  * each, and decides whether a quorum will make T.
  *
  * The files in this folder implement the numbered mesh of `openMesh`, whose agents form clusters and sectors:
- *   `MeshRoom`    the actor of the root and of each regional coordinator
- *   `AgentRoom`   the actor that plays one host's agents in a simulation
- *   `JobRoom`     the actor for long-running jobs and questions to people
+ *   `MeshActor`    the actor of the root and of each regional coordinator
+ *   `AgentActor`   the actor that plays one host's agents in a simulation
+ *   `JobActor`     the actor for long-running jobs and questions to people
  *
  * `members/` implements the mesh of a fleet's named members, as the state machines `Root`, `Coordinator` and `MemberHost`.
  */
 export type { Accuracy } from './accuracy.ts';
-export { AgentRoom, type AgentRoomOptions, type Crew, type Work } from './agent-room.ts';
+export { AgentActor, type AgentActorOptions, type AgentModel, type SimulatedWork } from './agent-room.ts';
 /** Latency anomalies, and planning when to instruct each agent. */
-export { anomaliesOf, type Anomaly, freezeIfCoordinated } from './anomaly.ts';
+export { detectAnomalies, type Anomaly, freezeIfCoordinated } from './anomaly.ts';
 export {
   ABSTAIN,
   type ArrivalPlan,
@@ -28,58 +28,58 @@ export {
   leadSketch,
   ownTarget,
   planArrival,
-  type Planned,
+  type PlanResult,
   SEND,
   SUBSTITUTED,
-  winnerOf,
+  hedgeWinner,
 } from './arrival.ts';
 /** Circuit breakers, agent classes, clock offsets and the conflict log. */
 export { Breakers } from './breakers.ts';
-export { CLASS_COUNTS, CLASSES, HUMAN, type ImpedanceClass, PRIOR_SERVICE_MS, SEED_SERVICE_MS } from './classes.ts';
-export { BOUND_MIN_MS, ClockBound, type ClockEstimate, type Exchange, type Heard, oneWayMs } from './clock-bound.ts';
+export { CLASS_COUNTS, CLASSES, HUMAN, type ImpedanceClass, PRIOR_SERVICE_MS, BASELINE_SERVICE_MS } from './classes.ts';
+export { BOUND_MIN_MS, ClockBound, type ClockEstimate, type Exchange, type ExchangeResult, oneWayMs } from './clock-bound.ts';
 export {
   ConflictLog,
   type ConflictPage,
   type ConflictQuery,
   type ConflictRecord,
   type ConflictType,
-  priorityOf,
-  type Settled,
+  conflictPriority,
+  type ConflictResolution,
   STRATEGY,
 } from './conflicts.ts';
 export {
   JOB_ACTIVITY,
-  TELL_ACTIVITY,
-  type TellPayload,
-  JOB_ROOM,
+  NOTIFY_ACTIVITY,
+  type NotifyPayload,
+  JOB_ACTOR,
   type Job,
   type JobPayload,
-  type JobQuestion,
+  type JobQuery,
   type JobResult,
-  JobRoom,
+  JobActor,
   type OnCallPerson,
 } from './job-room.ts';
 /** Operation strategies, the placement of agents, and the mesh actor with its status reports. */
-export { strategyOf } from './conductor.ts';
-export { type MeshLayout, Places, runsOf, SKILLS } from './places.ts';
+export { resolveStrategy } from './conductor.ts';
+export { type MeshLayout, MeshPlacement, encodeRuns, SKILLS } from './places.ts';
 export {
   type AgentStatus,
   type Calibration,
-  type MeshAnswer,
-  type MeshQuestion,
-  MeshRoom,
-  type MeshRoomOptions,
+  type MeshQueryResult,
+  type MeshQuery,
+  MeshActor,
+  type MeshActorOptions,
   type MeshStatus,
   type SectorStatus,
 } from './mesh-room.ts';
 export type { Sample } from './history.ts';
-export type { Outage, Service, ServiceDay } from './service.ts';
+export type { Outage, AvailabilityReport, AvailabilityDay } from './service.ts';
 export { FAILURE_CLASSES, type FailureClass, type Incident, INCIDENTS_MAX } from './recovery.ts';
-export { type HeartbeatTaken, takeHostHeartbeat } from './host-heartbeat.ts';
+export { type HeartbeatResult, applyHostHeartbeat } from './host-heartbeat.ts';
 /** Latency estimates, degraded modes, quorum decisions, and the registry and topology of agents. */
 export { criticalTau, Estimator, type Observation, TAUS } from './estimator.ts';
-export { type Allowed, allowedIn, type Asked, type Mode, modeOf, MODES, RESTRICTIONS, type Restrictions } from './modes.ts';
-export { type Committed, Operation } from './operation.ts';
+export { type AdmissionDecision, allowedIn, type AdmissionRequest, type Mode, modeForActiveShare, MODES, RESTRICTIONS, type Restrictions } from './modes.ts';
+export { type CommitResult, Operation } from './operation.ts';
 export {
   type BeforeT,
   decideBeforeT,
@@ -96,10 +96,10 @@ export {
   impedanceScore,
   Registry,
   ROUTABLE_UP_TO,
-  type Routed,
+  type RouteResult,
   SETTLED_AFTER,
 } from './registry.ts';
-export { AGENTS_MAX, type Growth, mixOf, type Shape, SHAPE, Topology } from './topology.ts';
+export { AGENTS_MAX, type Growth, defaultClassCounts, type Shape, SHAPE, Topology } from './topology.ts';
 /** The mesh of a fleet's named members. */
 export { Coordinator } from './members/coordinator.ts';
 export { admissionRefusal, meshHealth } from './members/health.ts';

@@ -3,18 +3,18 @@ import { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Activity, Context, Effects, Outcome } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
-import { type Job, JobRoom } from './job-room.ts';
+import { type Job, JobActor } from './job-room.ts';
 
 const HOUR = 3_600_000;
 const NOON = Date.parse('2026-12-18T12:00:00Z'); // a Friday
-let room: JobRoom;
+let actor: JobActor;
 let records: Map<string, Json>;
 let timers: Map<string, number>;
 let started: Activity[];
 let answered: Json;
 
 beforeEach(() => {
-  [room, records, timers, started, answered] = [new JobRoom(), new Map(), new Map(), [], null];
+  [actor, records, timers, started, answered] = [new JobActor(), new Map(), new Map(), [], null];
 });
 
 const out = {
@@ -29,10 +29,10 @@ const at = (now: number): Context => ({ now }) as Context;
 
 function say<T>(contract: Contract<T>, data: T, now = NOON): Json {
   expect(contract.explain(data)).toEqual([]);
-  room.handle({ kind: 'message', envelope: { type: contract.type, data } as Envelope }, at(now), out);
+  actor.handle({ kind: 'message', envelope: { type: contract.type, data } as Envelope }, at(now), out);
   return answered;
 }
-const job = (number: number): Job => room.query({ ask: 'job', job: number }) as Job;
+const job = (number: number): Job => actor.query({ ask: 'job', job: number }) as Job;
 const onCall = (name: string, from: number, to: number, consents: string[] = []): Json =>
   say(mesh.OnCallIntent, {
     name,
@@ -61,7 +61,7 @@ describe('jobs', () => {
     ask('judgment', NOON + 4 * HOUR);
     expect(job(1)).toMatchObject({ state: 'asked', asked: ['ann'] });
     expect(timers.get('job/1')).toBe(NOON + 2 * HOUR);
-    room.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 2 * HOUR), out);
+    actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 2 * HOUR), out);
     expect(job(1).asked).toEqual(['ann', 'bob']);
     say(mesh.AnswerIntent, { job: 1, answer: 'yes', by: 'bob' }, NOON + 3 * HOUR);
     expect(job(1)).toMatchObject({ state: 'done', answer: 'yes', by: 'bob' });
@@ -73,7 +73,7 @@ describe('jobs', () => {
     onCall('bob', 10, 20);
     onCall('eve', 18, 20);
     ask('judgment', NOON + 4 * HOUR, undefined, true);
-    while (timers.get('job/1') === NOON) room.handle({ kind: 'timer', key: 'job/1' }, at(NOON), out);
+    while (timers.get('job/1') === NOON) actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON), out);
     expect(job(1).asked).toEqual(['ann', 'bob']);
   });
 
@@ -83,9 +83,9 @@ describe('jobs', () => {
     expect(ask('judgment', NOON + HOUR)).toMatchObject({ refused: expect.any(String) });
     ask('judgment', NOON + 7 * HOUR);
     expect([job(1).state, timers.get('job/1')]).toEqual(['waiting', NOON + 6 * HOUR]);
-    room.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 6 * HOUR), out);
+    actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 6 * HOUR), out);
     expect(job(1).state).toBe('asked');
-    room.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 7 * HOUR), out);
+    actor.handle({ kind: 'timer', key: 'job/1' }, at(NOON + 7 * HOUR), out);
     expect(job(1)).toMatchObject({ state: 'expired', answer: 'eve did not answer in time' });
   });
 
@@ -98,18 +98,18 @@ describe('jobs', () => {
   test('a program ends its job with what came of it, also after a crash', () => {
     ask('reasoning', NOON + HOUR, 812);
     expect(started).toMatchObject([{ name: 'mesh-jobs.run', kind: 'once', payload: { job: 1, agent: 812 } }]);
-    const again = new JobRoom();
+    const again = new JobActor();
     const kept = [...records].map(([key, value]) => ({ table: key.split('/')[0]!, key, version: 1, value }));
     again.load(kept, NOON, out);
-    room = again;
+    actor = again;
     const outcome: Outcome = { status: 'unknown', detail: '' };
-    room.handle({ kind: 'activity', key: 'job/1', fence: 1, attempt: 1, outcome }, at(NOON + 1), out);
+    actor.handle({ kind: 'activity', key: 'job/1', fence: 1, attempt: 1, outcome }, at(NOON + 1), out);
     expect(job(1)).toMatchObject({ state: 'failed', answer: expect.stringContaining('stopped while the job was running') });
     // From a backup nobody brings an outcome.
-    const restored = new JobRoom();
+    const restored = new JobActor();
     restored.load(kept, NOON, out);
-    room = restored;
-    room.handle({ kind: 'timer', key: 'job/1' }, at(timers.get('job/1')!), out);
+    actor = restored;
+    actor.handle({ kind: 'timer', key: 'job/1' }, at(timers.get('job/1')!), out);
     expect(job(1)).toMatchObject({ state: 'expired' });
   });
 });

@@ -9,16 +9,16 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { isOnCall, nextOnCall } from './on-call.ts';
 
-export const JOB_ROOM = 'mesh-jobs';
+export const JOB_ACTOR = 'mesh-jobs';
 export const JOB_ACTIVITY = 'mesh-jobs.run';
-export const TELL_ACTIVITY = 'mesh-jobs.tell';
+export const NOTIFY_ACTIVITY = 'mesh-jobs.tell';
 const OPEN_MAX = 4_096;
 const ENDED_KEPT = 1_000;
-const TELL_MS = 30_000;
+const NOTIFY_MS = 30_000;
 /** Grace period after a job's deadline, so that a program that is being stopped can report its outcome. */
 const LATE_MS = 60_000;
 const ANSWER_CHARS_MAX = 4_000;
@@ -53,7 +53,7 @@ export interface JobPayload {
   readonly text: string;
 }
 /** The payload of the activity that notifies a person of a question. */
-export interface TellPayload {
+export interface NotifyPayload {
   readonly job: number;
   readonly person: string;
   readonly text: string;
@@ -64,15 +64,15 @@ export interface JobResult {
   readonly cost: number | null;
 }
 
-export type JobQuestion =
+export type JobQuery =
   | { readonly ask: 'job'; readonly job: number }
   /** Lists jobs, newest first. */
   | { readonly ask: 'jobs'; readonly open: boolean; readonly limit: number }
   | { readonly ask: 'people'; readonly now: Millis };
 export type OnCallPerson = mesh.OnCall & { readonly isOnCall: boolean; readonly next: Millis | null };
 
-export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readonly Job[] | readonly OnCallPerson[]> {
-  readonly name: string = JOB_ROOM;
+export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readonly Job[] | readonly OnCallPerson[]> {
+  readonly name: string = JOB_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [mesh.OnCallIntent, mesh.AssignIntent, mesh.AnswerIntent, mesh.CancelIntent];
   readonly #jobs = new Map<number, Job>();
@@ -88,14 +88,14 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
       this.#open += 1;
       // Re-evaluate a question at once. A program's outcome normally arrives by itself, but needs a timeout in case the mesh was
       // restored from a backup.
-      out.timer(keyOf(job), job.agent === null ? now : job.answer_by + LATE_MS);
+      out.timer(jobKey(job), job.agent === null ? now : job.answer_by + LATE_MS);
     }
   }
 
-  handle(input: RoomInput, { now }: Context, out: Effects): void {
-    if (input.kind === 'timer') return this.#look(this.#jobs.get(numberOf(input.key)), now, out);
-    if (input.kind === 'activity' && input.key.startsWith('tell/')) return this.#told(input.key, input.outcome, out);
-    if (input.kind === 'activity') return this.#ended(this.#jobs.get(numberOf(input.key)), input.outcome, now, out);
+  handle(input: ActorInput, { now }: Context, out: Effects): void {
+    if (input.kind === 'timer') return this.#advance(this.#jobs.get(parseJobNumber(input.key)), now, out);
+    if (input.kind === 'activity' && input.key.startsWith('tell/')) return this.#onNotified(input.key, input.outcome, out);
+    if (input.kind === 'activity') return this.#onProgramEnded(this.#jobs.get(parseJobNumber(input.key)), input.outcome, now, out);
     const { type, data } = input.envelope;
     switch (type) {
       case mesh.OnCallIntent.type:
@@ -116,14 +116,14 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
         const job = this.#jobs.get((data as { job: number }).job);
         if (job === undefined || job.ended_at !== null)
           return out.answer({ refused: 'the job has already ended or does not exist' });
-        if (job.agent !== null) out.cancel(keyOf(job)); // the activity's outcome ends the job
+        if (job.agent !== null) out.cancel(jobKey(job)); // the activity's outcome ends the job
         else this.#end(job, 'cancelled', 'cancelled', '', now, out);
         return out.answer({ job: job.job });
       }
     }
   }
 
-  query(question: JobQuestion): Job | null | readonly Job[] | readonly OnCallPerson[] {
+  query(question: JobQuery): Job | null | readonly Job[] | readonly OnCallPerson[] {
     switch (question.ask) {
       case 'job':
         return this.#jobs.get(question.job) ?? null;
@@ -146,14 +146,14 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
     else this.#people.set(person.name, person);
     out.put('person', person.name, isOff ? null : person);
     out.answer({ name: person.name, people: this.#people.size });
-    for (const job of this.#jobs.values()) if (job.state === 'waiting') this.#look(job, now, out);
+    for (const job of this.#jobs.values()) if (job.state === 'waiting') this.#advance(job, now, out);
   }
 
-  #assign(said: mesh.Assign, now: Millis, out: Effects): void {
-    const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = said;
+  #assign(request: mesh.Assign, now: Millis, out: Effects): void {
+    const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = request;
     if (this.#open >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are already open; see: skein mesh jobs` });
     // Evaluate all on-call windows in the UTC offset of the latest caller.
-    for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: said.offset_min });
+    for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: request.offset_min });
     const number = (this.#jobs.size === 0 ? 0 : Math.max(...this.#jobs.keys())) + 1;
     const job: Job = {
       job: number,
@@ -170,21 +170,21 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
       by: '',
       cost: null,
     };
-    if (agent === null && this.#next(job, now).at >= answerBy)
+    if (agent === null && this.#nextPerson(job, now).at >= answerBy)
       return out.answer({ refused: `no one is on call for ${capability} before the deadline` });
     this.#open += 1;
-    if (agent === null) this.#look(job, now, out);
+    if (agent === null) this.#advance(job, now, out);
     else {
       this.#put(job, out);
       const payload: JobPayload = { job: number, agent, capability, text };
       const times = { fence: 1, attempt: 1, deadline: answerBy } as const;
-      out.perform(keyOf(job), { name: JOB_ACTIVITY, kind: 'once', payload, ...times, scopes });
+      out.perform(jobKey(job), { name: JOB_ACTIVITY, kind: 'once', payload, ...times, scopes });
     }
     out.answer({ job: number });
   }
 
   /** Returns the next person to ask and when, preferring the least busy. `at` is Infinity if no one is left. */
-  #next({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
+  #nextPerson({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
     let [person, at, least] = [null as mesh.OnCall | null, Infinity, Infinity];
     for (const each of this.#people.values()) {
       if (asked.includes(each.name) || !each.capabilities.includes(capability)) continue;
@@ -196,38 +196,38 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
   }
 
   /** Expires an overdue job, or asks the next person and sets the timer for the following check. */
-  #look(job: Job | undefined, now: Millis, out: Effects): void {
+  #advance(job: Job | undefined, now: Millis, out: Effects): void {
     if (job === undefined || job.ended_at !== null) return;
     if (job.agent !== null) return this.#end(job, 'expired', 'the job did not report a result', '', now, out);
     const { answer_by: answerBy } = job;
     if (now >= answerBy) {
-      const whom = job.asked.length === 0 ? 'no one was on call' : `${job.asked.join(', ')} did not answer`;
-      return this.#end(job, 'expired', `${whom} in time`, '', now, out);
+      const reason = job.asked.length === 0 ? 'no one was on call' : `${job.asked.join(', ')} did not answer`;
+      return this.#end(job, 'expired', `${reason} in time`, '', now, out);
     }
-    const { person, at } = this.#next(job, now);
+    const { person, at } = this.#nextPerson(job, now);
     if (person === null || at > now) {
       this.#put(job, out);
-      return out.timer(keyOf(job), Math.min(at, answerBy));
+      return out.timer(jobKey(job), Math.min(at, answerBy));
     }
     const asked: Job = { ...job, state: 'asked', asked: [...job.asked, person.name] };
     if (person.consents.includes(job.capability))
       return this.#end(asked, 'done', 'yes', `${person.name} (approved in advance)`, now, out);
     this.#put(asked, out);
-    out.timer(keyOf(job), job.everybody ? now : Math.ceil(now + (answerBy - now) / 2));
-    const payload: TellPayload = { job: job.job, person: person.name, text: job.text };
-    const times = { fence: 1, attempt: 1, deadline: now + TELL_MS } as const;
-    out.perform(`tell/${job.job}/${person.name}`, { name: TELL_ACTIVITY, kind: 'once', payload, ...times, scopes: [] });
+    out.timer(jobKey(job), job.everybody ? now : Math.ceil(now + (answerBy - now) / 2));
+    const payload: NotifyPayload = { job: job.job, person: person.name, text: job.text };
+    const times = { fence: 1, attempt: 1, deadline: now + NOTIFY_MS } as const;
+    out.perform(`tell/${job.job}/${person.name}`, { name: NOTIFY_ACTIVITY, kind: 'once', payload, ...times, scopes: [] });
   }
 
   /** Handles the outcome of a notification. A failure is recorded in the job, so that it is visible. */
-  #told(key: string, outcome: Outcome, out: Effects): void {
+  #onNotified(key: string, outcome: Outcome, out: Effects): void {
     const [, number, person] = key.split('/') as [string, string, string];
     const job = this.#jobs.get(Number(number));
     const { ok, answer } = outcome.status === 'done' ? (outcome.value as JobResult) : { ok: false, answer: outcome.status };
     if (!ok && job?.state === 'asked') this.#put({ ...job, answer: `could not notify ${person}: ${answer.slice(0, 500)}` }, out);
   }
 
-  #ended(job: Job | undefined, outcome: Outcome, now: Millis, out: Effects): void {
+  #onProgramEnded(job: Job | undefined, outcome: Outcome, now: Millis, out: Effects): void {
     if (job === undefined || job.ended_at !== null) return;
     const by = `agent/${job.agent}`;
     switch (outcome.status) {
@@ -256,27 +256,27 @@ export class JobRoom implements Room<RoomInput, JobQuestion, Job | null | readon
   }
 
   #end(job: Job, state: Job['state'], answer: string, by: string, now: Millis, out: Effects): void {
-    const over: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX), by, ended_at: now };
+    const ended: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX), by, ended_at: now };
     this.#open -= 1;
-    this.#put(over, out);
-    out.timer(keyOf(job), null);
-    const { text: _, answer: __, ...summary } = over;
+    this.#put(ended, out);
+    out.timer(jobKey(job), null);
+    const { text: _, answer: __, ...summary } = ended;
     out.audit({ kind: 'decision', body: summary });
     if (this.#jobs.size - this.#open > ENDED_KEPT)
       for (const old of this.#jobs.values()) {
         if (old.ended_at === null) continue;
         this.#jobs.delete(old.job);
-        out.put('job', recordOf(old), null);
+        out.put('job', jobRecordKey(old), null);
         break;
       }
   }
 
   #put(job: Job, out: Effects): void {
     this.#jobs.set(job.job, job);
-    out.put('job', recordOf(job), job as unknown as Json);
+    out.put('job', jobRecordKey(job), job as unknown as Json);
   }
 }
 
-const keyOf = ({ job }: Job): string => `job/${job}`;
-const numberOf = (key: string): number => Number(key.slice('job/'.length));
-const recordOf = ({ job }: Job): string => String(job).padStart(12, '0');
+const jobKey = ({ job }: Job): string => `job/${job}`;
+const parseJobNumber = (key: string): number => Number(key.slice('job/'.length));
+const jobRecordKey = ({ job }: Job): string => String(job).padStart(12, '0');

@@ -15,25 +15,25 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { assert, canonicalJson, type Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, RecordWrite, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, RecordWrite, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import type { HealthCounts, Need } from '../../../core/structures/index.ts';
 import type { Accuracy } from './accuracy.ts';
-import { anomaliesOf, type Anomaly } from './anomaly.ts';
+import { detectAnomalies, type Anomaly } from './anomaly.ts';
 import { clusterSketch, feasibleMs, leadSketch, type planArrival } from './arrival.ts';
 import { isMeshOpen } from './breakers.ts';
 import { CLASSES } from './classes.ts';
 import { ClockBound, type ClockEstimate } from './clock-bound.ts';
-import { Conductor, type View } from './conductor.ts';
+import { Conductor, type ConductorView } from './conductor.ts';
 import type { ConflictPage, ConflictQuery, ConflictRecord } from './conflicts.ts';
 import { Coordinator } from './coordinator.ts';
 import { TAUS } from './estimator.ts';
 import type { Sample } from './history.ts';
-import { type Mode, modeOf, RESTRICTIONS } from './modes.ts';
-import { type MeshLayout, Places, runsOf } from './places.ts';
+import { type Mode, modeForActiveShare, RESTRICTIONS } from './modes.ts';
+import { type MeshLayout, MeshPlacement, encodeRuns } from './places.ts';
 import type { Incident } from './recovery.ts';
-import type { AgentRow, Routed } from './registry.ts';
-import { Availability, type Service } from './service.ts';
+import type { AgentRow, RouteResult } from './registry.ts';
+import { Availability, type AvailabilityReport } from './service.ts';
 
 const PULSE_MS = 1_000;
 const LATE_MS = 250;
@@ -43,18 +43,18 @@ const RESULTS_KEPT = 256;
 const ESCALATED_KEPT = 256;
 const SLOWEST = 10;
 /** Agents per backup record, which is then about 100 kB. */
-const MEASURED_AT_ONCE = 4_096;
+const AGENTS_PER_BACKUP_RECORD = 4_096;
 
-export interface MeshRoomOptions {
+export interface MeshActorOptions {
   readonly layout: MeshLayout;
   /** This host's address. */
   readonly me: string;
   /** Replaces `planArrival`, so that a caller can time it. */
   readonly plan?: typeof planArrival;
-  readonly stageAnswer?: View['stageAnswer'];
+  readonly stageAnswer?: ConductorView['stageAnswer'];
 }
 
-export type MeshQuestion =
+export type MeshQuery =
   | { readonly ask: 'status' }
   | { readonly ask: 'sector'; readonly sector: number }
   | { readonly ask: 'agent'; readonly agent: number; readonly now: Millis }
@@ -152,19 +152,19 @@ export interface Calibration {
   readonly predictions: number;
 }
 
-export type MeshAnswer =
+export type MeshQueryResult =
   | MeshStatus
   | SectorStatus
   | AgentStatus
   | ConflictPage
-  | Routed
+  | RouteResult
   | readonly Incident[]
   | readonly mesh.Escalated[]
   | readonly Calibration[]
   | Accuracy
   | readonly Sample[]
   | readonly RecordWrite[]
-  | Service
+  | AvailabilityReport
   | Readonly<Record<string, number>>
   | mesh.Result
   | null;
@@ -177,7 +177,7 @@ interface Region {
   readonly clock: ClockBound;
 }
 
-export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
+export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> {
   readonly name = 'mesh';
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [
@@ -201,7 +201,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     mesh.MovedEvent,
     mesh.BackedUpEvent,
   ];
-  readonly #places: Places;
+  readonly #places: MeshPlacement;
   readonly #me: string;
   readonly #isRoot: boolean;
   readonly #coordinator: Coordinator | null;
@@ -209,8 +209,8 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   readonly #regions: Region[];
   readonly #frozen = new Set<string>();
   /** The frozen targets and the mode from the root's last heartbeat. */
-  #frozenAbove: ReadonlySet<string> = new Set();
-  #modeAbove: Mode = 'FULL';
+  #rootFrozen: ReadonlySet<string> = new Set();
+  #rootMode: Mode = 'FULL';
   #mode: Mode = 'FULL';
   #pulseAt: Millis = 0;
   #pulseDue: Millis = Infinity;
@@ -221,8 +221,8 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   readonly #escalated: mesh.Escalated[] = [];
   readonly #results = new Map<string, mesh.Result>();
 
-  constructor({ layout, me, plan, stageAnswer }: MeshRoomOptions) {
-    this.#places = new Places(layout);
+  constructor({ layout, me, plan, stageAnswer }: MeshActorOptions) {
+    this.#places = new MeshPlacement(layout);
     this.#me = me;
     this.#isRoot = layout.root === me;
     const region = layout.regions.indexOf(me);
@@ -231,9 +231,9 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       `${me} is neither the root of this mesh nor one of its ${layout.regions.length} coordinators`,
     );
     this.#regions = layout.regions.map(() => ({ state: null, sectorLeads: new Map(), heardAt: 0, clock: new ClockBound() }));
-    const isFrozen = (target: string): boolean => this.#frozen.has(target) || this.#frozenAbove.has(target);
+    const isFrozen = (target: string): boolean => this.#frozen.has(target) || this.#rootFrozen.has(target);
     this.#coordinator = region === -1 ? null : new Coordinator(this.#places, region, isFrozen, plan);
-    const view: View = {
+    const view: ConductorView = {
       places: this.#places,
       own: region,
       regions: (now) => this.#regionsAt(now, region),
@@ -270,16 +270,16 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     out.timer('pulse', now + 1);
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
-    const kept = this.#keeping(out);
-    if (input.kind === 'message') return this.#message(input.envelope, context, kept);
+  handle(input: ActorInput, context: Context, out: Effects): void {
+    const effects = this.#withResultCache(out);
+    if (input.kind === 'message') return this.#message(input.envelope, context, effects);
     if (input.kind !== 'timer') return;
     const { key } = input;
-    if (key === 'pulse') return this.#pulse(context.now, kept);
-    if (/^(run|cut|wait)\//.test(key)) return this.#conductor.timer(key, context.now, kept);
-    this.#coordinator?.timer(key, context, kept);
+    if (key === 'pulse') return this.#pulse(context.now, effects);
+    if (/^(run|cut|wait)\//.test(key)) return this.#conductor.timer(key, context.now, effects);
+    this.#coordinator?.timer(key, context, effects);
     // The root gets this report as a message. A coordinator that is not the root also applies its own report locally.
-    if (key === 'report' && !this.#isRoot && this.#coordinator?.state) this.#hearRegion(this.#coordinator.state, context.now);
+    if (key === 'report' && !this.#isRoot && this.#coordinator?.state) this.#onRegionReport(this.#coordinator.state, context.now);
   }
 
   #message({ type, data, source }: Envelope, context: Context, out: Effects): void {
@@ -293,7 +293,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       case mesh.OperateIntent.type:
         return this.#operate(data as mesh.Operate, source, now, out);
       case mesh.RegionStateReport.type:
-        return this.#hearRegion(data as mesh.RegionState, now);
+        return this.#onRegionReport(data as mesh.RegionState, now);
       case mesh.EscalatedEvent.type:
         this.#escalated.push(data as mesh.Escalated);
         if (this.#escalated.length > ESCALATED_KEPT) this.#escalated.shift();
@@ -302,7 +302,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
         this.#backedUpAt = (data as mesh.BackedUp).at;
         return out.put('backup', 'last', this.#backedUpAt);
       case mesh.PulseState.type:
-        return this.#hearPulse(data as mesh.Pulse, now);
+        return this.#onPulse(data as mesh.Pulse, now);
       case mesh.GrowIntent.type:
         return this.#grow(data as mesh.Grow, now, out);
     }
@@ -334,7 +334,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   }
 
   /** Wraps `out` to cache the results of operations for later queries, and to evict all but the last `RESULTS_KEPT`. */
-  #keeping(out: Effects): Effects {
+  #withResultCache(out: Effects): Effects {
     return {
       ...out,
       put: (table, key, value) => {
@@ -368,41 +368,41 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     this.#mode = this.#modeNow();
     this.#availability.count(this.#mode === 'FULL', now, out);
     if (this.#mode !== was) out.measure('skein_mesh_mode_changes_total', 1);
-    this.#conductor.takeUp(now, out);
-    this.#sayPulse(now, out);
+    this.#conductor.startQueued(now, out);
+    this.#sendPulse(now, out);
   }
 
   /** Returns the current mode. A coordinator that has lost the root derives it from its own sectors. */
   #modeNow(): Mode {
     const { active, agents } = this.#totals();
     // Keep the previous mode until every region has reported.
-    if (this.#isRoot) return this.#regions.every(({ state }) => state !== null) ? modeOf(active / agents) : this.#mode;
-    return this.#aloneSince === null ? this.#modeAbove : modeOf(active / agents);
+    if (this.#isRoot) return this.#regions.every(({ state }) => state !== null) ? modeForActiveShare(active / agents) : this.#mode;
+    return this.#aloneSince === null ? this.#rootMode : modeForActiveShare(active / agents);
   }
 
-  #sayPulse(now: Millis, out: Effects): void {
+  #sendPulse(now: Millis, out: Effects): void {
     const data: mesh.Pulse = { at: now, mode: this.#mode, frozen: [...this.#frozen] };
     for (const audience of this.#places.layout.regions)
       if (audience !== this.#me)
         out.send({ contract: mesh.PulseState, data, audience, subject: 'pulse', priority: 3, ttl: 5_000 });
   }
 
-  #hearPulse({ at, mode, frozen }: mesh.Pulse, now: Millis): void {
+  #onPulse({ at, mode, frozen }: mesh.Pulse, now: Millis): void {
     this.#pulseAt = now;
     if (this.#coordinator !== null) Object.assign(this.#coordinator.pulse, { at, heard: now });
     this.#aloneSince = null;
-    this.#modeAbove = mode;
-    this.#frozenAbove = new Set(frozen);
+    this.#rootMode = mode;
+    this.#rootFrozen = new Set(frozen);
   }
 
-  #hearRegion(state: mesh.RegionState, now: Millis): void {
+  #onRegionReport(state: mesh.RegionState, now: Millis): void {
     const region = this.#regions[state.coordinator];
     if (region === undefined || (region.state !== null && region.state.at > state.at)) return;
     region.state = state;
     region.heardAt = now;
     for (const [i, leads] of (state.sector_leads ?? []).entries()) region.sectorLeads.set(state.sectors[i]!, leads);
     const { pulse_at: sent, pulse_heard: received, at: answered } = state;
-    if (sent > 0) region.clock.hear({ sent, received, answered, returned: now });
+    if (sent > 0) region.clock.addExchange({ sent, received, answered, returned: now });
   }
 
   #regionsAt(now: Millis, own: number): { readonly alive: readonly number[]; readonly silent: readonly number[] } {
@@ -424,7 +424,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       if (asker !== '') out.send({ contract: mesh.ResultEvent, data: known, audience: asker, subject: begin.operation });
       return;
     }
-    const refused = this.#mayNot(begin, source) ?? (this.#isRoot ? null : this.#beyondMe(begin, now));
+    const refused = this.#permissionError(begin, source) ?? (this.#isRoot ? null : this.#outOfRegionError(begin, now));
     if (refused === null) return this.#conductor.begin(begin, asker, now, out);
     const data: mesh.Result = {
       operation: begin.operation,
@@ -444,15 +444,15 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
    * Returns why the sender may not make this request, or null. An agent needs a capability of the same name for the commands
    * `decide`, `act` and `record`.
    */
-  #mayNot({ verb }: mesh.Begin, source: string): string | null {
+  #permissionError({ verb }: mesh.Begin, source: string): string | null {
     const agent = /^agent:[^/]+\/(\d+)$/.exec(source)?.[1];
     if (agent === undefined || !['decide', 'act', 'record'].includes(verb)) return null;
-    const skills = this.#coordinator?.registry.skillsOf(Number(agent)) ?? [];
+    const skills = this.#coordinator?.registry.agentCapabilities(Number(agent)) ?? [];
     if (skills.some(({ capability }) => capability === verb)) return null;
     return `agent ${agent} lacks the capability \`${verb}\`, so its lead does not forward the request`;
   }
 
-  #beyondMe({ where = {} }: mesh.Begin, now: Millis): string | null {
+  #outOfRegionError({ where = {} }: mesh.Begin, now: Millis): string | null {
     const { topology } = this.#places;
     const own = (sector: number): boolean => this.#places.layout.regions[this.#places.regionOf(sector)] === this.#me;
     const sectors = [
@@ -461,29 +461,29 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       ...(where.agents ?? []).map((agent) => topology.sectorOf[topology.clusterOf[agent] ?? -1] ?? -1),
     ];
     if (sectors.length > 0 && sectors.every(own)) return null;
-    const heard = this.#aloneSince === null ? 'ask it' : `it was last seen ${Math.round((now - this.#pulseAt) / 1_000)} s ago`;
-    return `the operation spans several coordinators and needs the orchestrator: ${heard}, or name only this coordinator's sectors`;
+    const hint = this.#aloneSince === null ? 'ask it' : `it was last seen ${Math.round((now - this.#pulseAt) / 1_000)} s ago`;
+    return `the operation spans several coordinators and needs the orchestrator: ${hint}, or name only this coordinator's sectors`;
   }
 
   // ---- operator actions ---------------------------------------------------------------------------------------------
 
-  #operate(said: mesh.Operate, source: string, now: Millis, out: Effects): void {
-    const { action, target } = said;
+  #operate(request: mesh.Operate, source: string, now: Millis, out: Effects): void {
+    const { action, target } = request;
     if (this.#isRoot) {
       if (action === 'freeze' || action === 'thaw') {
         if (action === 'freeze') this.#frozen.add(target);
         else for (const each of this.#frozen) if (target === 'mesh' || each === target) this.#thaw(each, out);
-        if (action === 'freeze') out.put('frozen', target, { at: now, by: said.by });
-        this.#sayPulse(now, out);
-        if (action === 'thaw') this.#conductor.takeUp(now, out);
+        if (action === 'freeze') out.put('frozen', target, { at: now, by: request.by });
+        this.#sendPulse(now, out);
+        if (action === 'thaw') this.#conductor.startQueued(now, out);
         return out.answer({ frozen: [...this.#frozen] });
       }
-      if (action === 'add') return this.#add(said, now, out);
+      if (action === 'add') return this.#add(request, now, out);
       for (const audience of this.#places.layout.regions)
-        if (audience !== this.#me) out.send({ contract: mesh.OperateIntent, data: said, audience, subject: target, priority: 3 });
+        if (audience !== this.#me) out.send({ contract: mesh.OperateIntent, data: request, audience, subject: target, priority: 3 });
     } else if (!source.startsWith(this.#places.layout.root) && action !== 'heal')
       return out.answer({ refused: 'send this request to the orchestrator' });
-    out.answer(this.#coordinator?.operate(said, now, out) ?? {});
+    out.answer(this.#coordinator?.operate(request, now, out) ?? {});
   }
 
   #thaw(target: string, out: Effects): void {
@@ -508,7 +508,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       const number = `grow/${data.number}/${host}/${now}`;
       out.send({
         contract: mesh.AdoptIntent,
-        data: { number, runs: runsOf(this.#places.agentsOn(host)) },
+        data: { number, runs: encodeRuns(this.#places.agentsOn(host)) },
         audience,
         subject: number,
       });
@@ -527,12 +527,12 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
     this.#places.topology.add(count, agentClass, where);
     this.#places.changed();
     this.#growths = number;
-    this.#coordinator?.grown(first, now);
+    this.#coordinator?.registerAgents(first, now);
   }
 
   // ---- queries ------------------------------------------------------------------------------------------------------
 
-  query(question: MeshQuestion): MeshAnswer {
+  query(question: MeshQuery): MeshQueryResult {
     const coordinator = this.#coordinator;
     switch (question.ask) {
       case 'status':
@@ -547,9 +547,9 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
         if (coordinator === null || !(question.agent >= 0 && question.agent < coordinator.registry.size)) return null;
         const { registry, recovery } = coordinator;
         const row = registry.read(question.agent, question.now);
-        const clock = coordinator.clockOf(this.#places.hostOf(row.cluster), question.now);
-        const anomalies = anomaliesOf(coordinator.estimator, question.agent);
-        return { ...row, clock, anomalies, skills: registry.skillsOf(question.agent), goneSince: recovery.since(question.agent) };
+        const clock = coordinator.hostClock(this.#places.hostOf(row.cluster), question.now);
+        const anomalies = detectAnomalies(coordinator.estimator, question.agent);
+        return { ...row, clock, anomalies, skills: registry.agentCapabilities(question.agent), goneSince: recovery.since(question.agent) };
       }
       case 'conflicts':
         return coordinator?.conflicts.query(question) ?? null;
@@ -565,7 +565,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       }
       case 'history': {
         const index = coordinator?.state?.sectors.indexOf(question.sector) ?? -1;
-        return coordinator === null || index === -1 ? null : coordinator.history.of(index, question.minutes);
+        return coordinator === null || index === -1 ? null : coordinator.history.samples(index, question.minutes);
       }
       case 'plan':
         return coordinator?.plan(question.operate, question.now) ?? null;
@@ -578,12 +578,12 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       case 'measured': {
         if (coordinator === null) return null;
         const { registry } = coordinator;
-        return Array.from({ length: Math.ceil(registry.size / MEASURED_AT_ONCE) }, (_, i) => ({
+        return Array.from({ length: Math.ceil(registry.size / AGENTS_PER_BACKUP_RECORD) }, (_, i) => ({
           room: this.name,
           table: 'measured',
-          key: String(i * MEASURED_AT_ONCE),
+          key: String(i * AGENTS_PER_BACKUP_RECORD),
           version: this.recordVersion,
-          value: canonicalJson(registry.measured(i * MEASURED_AT_ONCE, MEASURED_AT_ONCE)),
+          value: canonicalJson(registry.exportMeasurements(i * AGENTS_PER_BACKUP_RECORD, AGENTS_PER_BACKUP_RECORD)),
         }));
       }
       case 'accuracy':
@@ -636,7 +636,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
   #leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null {
     const sketch = leadSketch();
     const take = (entries: readonly number[] = []): void => {
-      for (let i = 0; i < entries.length; i += 2) sketch.take(entries[i]!, entries[i + 1]!);
+      for (let i = 0; i < entries.length; i += 2) sketch.addBucket(entries[i]!, entries[i + 1]!);
     };
     for (const { state, sectorLeads } of this.#regions)
       if (sectors === undefined) for (const each of classes) take(state?.leads[each]);
@@ -674,7 +674,7 @@ export class MeshRoom implements Room<RoomInput, MeshQuestion, MeshAnswer> {
       unstable: sum((state) => state.unstable),
       mode,
       restrictions: RESTRICTIONS[mode].says,
-      frozen: [...this.#frozen, ...this.#frozenAbove],
+      frozen: [...this.#frozen, ...this.#rootFrozen],
       excluded: [...new Set(states.flatMap((state) => state.excluded ?? []))],
       openSectors: states.flatMap((state) => state.open_sectors),
       openClusters: sum((state) => state.open_clusters.length),

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { allowedIn, type Asked, modeOf, MODES } from './modes.ts';
+import { allowedIn, type AdmissionRequest, modeForActiveShare, MODES } from './modes.ts';
 
-const asked: Asked = { priority: 1, agents: 100, isMeshWide: false, approvedBy: null };
+const asked: AdmissionRequest = { priority: 1, agents: 100, isMeshWide: false, approvedBy: null };
 
 test('the mode follows the share of agents that are up, and each mode allows less', () => {
-  expect([0.95, 0.8, 0.6, 0.3, 0.299].map(modeOf)).toEqual(MODES);
-  expect([0.949, 0.799, 0.599].map(modeOf)).toEqual(MODES.slice(1, 4));
+  expect([0.95, 0.8, 0.6, 0.3, 0.299].map(modeForActiveShare)).toEqual(MODES);
+  expect([0.949, 0.799, 0.599].map(modeForActiveShare)).toEqual(MODES.slice(1, 4));
   expect(allowedIn('FULL', { ...asked, priority: 0, agents: 30_000, isMeshWide: true })).toEqual({ ok: true });
   expect(allowedIn('DEGRADED_LIGHT', { ...asked, priority: 0 })).toMatchObject({ ok: false, waits: false });
   expect(allowedIn('DEGRADED_LIGHT', asked)).toEqual({ ok: true });

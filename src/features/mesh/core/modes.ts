@@ -20,7 +20,7 @@ export interface Restrictions {
   readonly approval: 'none' | 'mesh-wide' | 'always';
 }
 
-const NOTHING = {
+const UNRESTRICTED = {
   priorityMin: 0,
   queuesBelow: 0,
   scatterMax: Infinity,
@@ -30,10 +30,10 @@ const NOTHING = {
 } as const;
 
 export const RESTRICTIONS: Readonly<Record<Mode, Restrictions>> = {
-  FULL: { ...NOTHING, says: [] },
-  DEGRADED_LIGHT: { ...NOTHING, says: ['no background operations', 'timeouts are doubled'], priorityMin: 1, patience: 2 },
+  FULL: { ...UNRESTRICTED, says: [] },
+  DEGRADED_LIGHT: { ...UNRESTRICTED, says: ['no background operations', 'timeouts are doubled'], priorityMin: 1, patience: 2 },
   DEGRADED_MODERATE: {
-    ...NOTHING,
+    ...UNRESTRICTED,
     says: ['healthy sectors only', 'at most 1,000 agents in one operation', 'non-urgent operations are queued'],
     priorityMin: 1,
     queuesBelow: 2,
@@ -70,31 +70,31 @@ export const RESTRICTIONS: Readonly<Record<Mode, Restrictions>> = {
 };
 
 /** Returns the mode for the share of agents that are active, from 0 to 1. */
-export function modeOf(activeShare: number): Mode {
+export function modeForActiveShare(activeShare: number): Mode {
   if (activeShare >= 0.95) return 'FULL';
   if (activeShare >= 0.8) return 'DEGRADED_LIGHT';
   if (activeShare >= 0.6) return 'DEGRADED_MODERATE';
   return activeShare >= 0.3 ? 'DEGRADED_SEVERE' : 'EMERGENCY';
 }
 
-export interface Asked {
+export interface AdmissionRequest {
   readonly priority: number;
   readonly agents: number;
   readonly isMeshWide: boolean;
   readonly approvedBy: string | null;
 }
 
-export type Allowed = { readonly ok: true } | { readonly ok: false; readonly waits: boolean; readonly why: string };
+export type AdmissionDecision = { readonly ok: true } | { readonly ok: false; readonly waits: boolean; readonly why: string };
 
 /** Decides whether an operation may start in this mode. With `waits`, it is queued and starts when the mesh recovers. */
-export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy }: Asked): Allowed {
+export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy }: AdmissionRequest): AdmissionDecision {
   const rule = RESTRICTIONS[mode];
-  const no = (why: string, waits = false): Allowed => ({ ok: false, waits, why: `the mesh is in mode ${mode}: ${why}` });
+  const deny = (why: string, waits = false): AdmissionDecision => ({ ok: false, waits, why: `the mesh is in mode ${mode}: ${why}` });
   if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide)))
-    return no('the operation needs approval (--yes)');
+    return deny('the operation needs approval (--yes)');
   if (approvedBy !== null && rule.approval !== 'none') return { ok: true };
-  if (priority < rule.priorityMin) return no(`priority ${priority} is too low; use at least ${rule.priorityMin}`);
-  if (priority < rule.queuesBelow) return no('non-urgent operations are queued until the mesh recovers', true);
-  if (agents > rule.scatterMax) return no(`the operation addresses ${agents} agents, but the limit is ${rule.scatterMax}`);
+  if (priority < rule.priorityMin) return deny(`priority ${priority} is too low; use at least ${rule.priorityMin}`);
+  if (priority < rule.queuesBelow) return deny('non-urgent operations are queued until the mesh recovers', true);
+  if (agents > rule.scatterMax) return deny(`the operation addresses ${agents} agents, but the limit is ${rule.scatterMax}`);
   return { ok: true };
 }

@@ -16,9 +16,9 @@ const GAIN = 0.5;
 /** How long agents took to prepare, from the sending of the message to the return of `prepare`. */
 export class PrepareTimes {
   readonly #usualMs = new Map<number, number>();
-  readonly #durations = new Recent();
+  readonly #durations = new RecentSamples();
   /** Recent ratios of measured to predicted time, across all agents. */
-  readonly #ratios = new Recent();
+  readonly #ratios = new RecentSamples();
 
   observe(agent: number, tookMs: number): void {
     const usual = this.#usualMs.get(agent);
@@ -45,7 +45,7 @@ export class PrepareTimes {
 }
 
 /** A ring buffer of recent samples. `high` returns their `COVERED` quantile. */
-class Recent {
+class RecentSamples {
   readonly #values: number[] = [];
   #added = 0;
 
@@ -58,15 +58,15 @@ class Recent {
   }
 }
 
-/** A plan without standbys, in which every running agent is called after `delayOf(agent)` milliseconds. */
+/** A plan without standbys, in which every running agent is called after `sendDelay(agent)` milliseconds. */
 export function planCalls(
   { state }: Registry,
   { now, windowMs, invited }: Pick<ArrivalPlan, 'now' | 'windowMs' | 'invited'>,
-  delayOf: (agent: number) => number,
+  sendDelay: (agent: number) => number,
 ): ArrivalPlan {
   const slots = invited.length;
   const fate = Uint8Array.from(invited, (agent) => (state[agent]! >= OFFLINE ? ABSTAIN : SEND));
-  const sendInMs = Float32Array.from(invited, (agent, slot) => (fate[slot] === SEND ? delayOf(agent) : Infinity));
+  const sendInMs = Float32Array.from(invited, (agent, slot) => (fate[slot] === SEND ? sendDelay(agent) : Infinity));
   const order = Uint32Array.from(invited.keys())
     .filter((slot) => fate[slot] === SEND)
     .toSorted((a, b) => sendInMs[a]! - sendInMs[b]!);

@@ -12,7 +12,7 @@ const THURSDAY = 4; // the weekday of the Unix epoch
 type Person = Pick<mesh.OnCall, 'windows' | 'offset_min'>;
 
 export function isOnCall({ windows, offset_min: offset }: Person, now: Millis): boolean {
-  const { day, minute } = localOf(now, offset);
+  const { day, minute } = localDayAndMinute(now, offset);
   return windows.some(({ days, from, to }) => {
     if (from < to) return days.includes(day) && minute >= from && minute < to;
     return (days.includes(day) && minute >= from) || (days.includes((day + 6) % 7) && minute < to);
@@ -21,7 +21,7 @@ export function isOnCall({ windows, offset_min: offset }: Person, now: Millis): 
 
 /** Returns the start of the next window after `now`, or Infinity if there is none. */
 export function nextOnCall({ windows, offset_min: offset }: Person, now: Millis): Millis {
-  const { day } = localOf(now, offset);
+  const { day } = localDayAndMinute(now, offset);
   const midnight = Math.floor((now + offset * MINUTE_MS) / DAY_MS) * DAY_MS - offset * MINUTE_MS;
   let next = Infinity;
   for (const { days, from } of windows)
@@ -33,7 +33,7 @@ export function nextOnCall({ windows, offset_min: offset }: Person, now: Millis)
   return next;
 }
 
-function localOf(now: Millis, offset: number): { readonly day: number; readonly minute: number } {
+function localDayAndMinute(now: Millis, offset: number): { readonly day: number; readonly minute: number } {
   const local = now + offset * MINUTE_MS;
   return { day: (Math.floor(local / DAY_MS) + THURSDAY) % 7, minute: Math.floor((local % DAY_MS) / MINUTE_MS) };
 }

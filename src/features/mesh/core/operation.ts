@@ -4,11 +4,11 @@
  * class sends nothing: inputs carry their time, and methods return what the caller must do. Only the first valid commit of a slot
  * counts.
  */
-import { ABSTAIN, type ArrivalPlan, inOrder, LATE_JOIN, SEND, SUBSTITUTED, winnerOf } from './arrival.ts';
+import { ABSTAIN, type ArrivalPlan, sortSlotsByTime, LATE_JOIN, SEND, SUBSTITUTED, hedgeWinner } from './arrival.ts';
 import { type BeforeT, decideBeforeT, QUORUM, type QuorumRule, type Tally, type Verdict } from './quorum.ts';
 
 const PREPARED = 1;
-const STANDBY_TOLD = 2;
+const STANDBY_INSTRUCTED = 2;
 const STANDBY_PREPARED = 4;
 const CONFLICT = 8;
 const COMMITTED = 16;
@@ -20,7 +20,7 @@ const STOPPED = 64;
  */
 const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
 
-export type Committed = 'counted' | 'outside-the-window' | 'clock-too-wide' | 'already-committed' | 'not-invited' | 'old-epoch';
+export type CommitResult = 'counted' | 'outside-the-window' | 'clock-too-wide' | 'already-committed' | 'not-invited' | 'old-epoch';
 
 export class Operation {
   readonly id: string;
@@ -33,7 +33,7 @@ export class Operation {
   readonly #hedges: Uint32Array; // slots in the order in which their standbys are due
   #nextHedge = 0;
   /** The number of slots with each status, kept up to date so that `tally` takes constant time. */
-  readonly #standing: Int32Array = new Int32Array(4);
+  readonly #statusCounts: Int32Array = new Int32Array(4);
   readonly #counts = { extraSends: 0, conflicts: 0, committed: 0, outside: 0, stopped: 0 };
 
   constructor(id: string, plan: ArrivalPlan) {
@@ -41,8 +41,8 @@ export class Operation {
     this.plan = plan;
     this.target = plan.target;
     this.#state = new Uint8Array(plan.invited.length);
-    for (let slot = 0; slot < plan.invited.length; slot++) this.#standing[this.#standingOf(slot)]! += 1;
-    this.#hedges = inOrder(plan.hedgeInMs, plan.target - plan.now);
+    for (let slot = 0; slot < plan.invited.length; slot++) this.#statusCounts[this.#slotStatus(slot)]! += 1;
+    this.#hedges = sortSlotsByTime(plan.hedgeInMs, plan.target - plan.now);
   }
 
   /**
@@ -60,20 +60,20 @@ export class Operation {
     if (this.#roleBit(slot, agent) !== PREPARED || (this.#state[slot]! & (PREPARED | CONFLICT)) !== 0) return [];
     this.#mark(slot, CONFLICT);
     this.#counts.conflicts += 1;
-    return this.#tell(slot) ? [slot] : [];
+    return this.#activateStandby(slot) ? [slot] : [];
   }
 
   /** Gives a slot a standby that was not planned. */
   hedge(slot: number, standby: number): void {
     this.plan.standby[slot] = standby;
-    this.#tell(slot);
+    this.#activateStandby(slot);
   }
 
   /** The standby failed, so the slot depends on its own agent again. */
   dropStandby(slot: number): void {
-    this.#standing[this.#standingOf(slot)]! -= 1;
-    this.#state[slot]! &= ~STANDBY_TOLD;
-    this.#standing[this.#standingOf(slot)]! += 1;
+    this.#statusCounts[this.#slotStatus(slot)]! -= 1;
+    this.#state[slot]! &= ~STANDBY_INSTRUCTED;
+    this.#statusCounts[this.#slotStatus(slot)]! += 1;
     this.plan.standby[slot] = -1;
   }
 
@@ -82,7 +82,7 @@ export class Operation {
     const due: number[] = [];
     for (; this.nextHedgeAt <= now; this.#nextHedge++) {
       const slot = this.#hedges[this.#nextHedge]!;
-      if ((this.#state[slot]! & PREPARED) === 0 && this.#tell(slot)) due.push(slot);
+      if ((this.#state[slot]! & PREPARED) === 0 && this.#activateStandby(slot)) due.push(slot);
     }
     return due;
   }
@@ -137,8 +137,8 @@ export class Operation {
       fate[slot] = SEND;
       counts[LATE_JOIN]! -= 1;
       counts[SEND]! += 1;
-      this.#standing[OUT]! -= 1;
-      this.#standing[this.#standingOf(slot)]! += 1;
+      this.#statusCounts[OUT]! -= 1;
+      this.#statusCounts[this.#slotStatus(slot)]! += 1;
     }
   }
 
@@ -147,16 +147,16 @@ export class Operation {
   }
 
   /** If both the agent and its standby are prepared, returns the one that must stand down. Otherwise returns -1. */
-  loserOf(slot: number): number {
+  hedgeLoser(slot: number): number {
     const both = PREPARED | STANDBY_PREPARED;
     if ((this.#state[slot]! & both) !== both) return -1;
     const agent = this.plan.invited[slot]!;
     const other = this.plan.standby[slot]!;
-    return winnerOf(this.id, slot, agent, other) === agent ? other : agent;
+    return hedgeWinner(this.id, slot, agent, other) === agent ? other : agent;
   }
 
   /** Records a commit. `at` is its time on the local clock, and `boundMs` is the error bound of that time. */
-  committed(slot: number, agent: number, at: number, boundMs: number, epoch: number): Committed {
+  committed(slot: number, agent: number, at: number, boundMs: number, epoch: number): CommitResult {
     if (this.#roleBit(slot, agent) === 0) return 'not-invited';
     if (epoch !== this.epoch || this.isAborted) {
       // The agent missed the change of T or the abort, so no valid commit will follow.
@@ -164,17 +164,17 @@ export class Operation {
       this.#mark(slot, VOID);
       return 'old-epoch';
     }
-    if ((this.#state[slot]! & COMMITTED) !== 0 || this.loserOf(slot) === agent) return 'already-committed';
+    if ((this.#state[slot]! & COMMITTED) !== 0 || this.hedgeLoser(slot) === agent) return 'already-committed';
     this.#mark(slot, COMMITTED);
-    const isIn = boundMs <= this.plan.windowMs && Math.abs(at - this.target) <= this.plan.windowMs;
-    if (isIn || (this.#state[slot]! & VOID) === 0) this.#counts[isIn ? 'committed' : 'outside'] += 1;
-    if (!isIn) return boundMs > this.plan.windowMs ? 'clock-too-wide' : 'outside-the-window';
+    const isInWindow = boundMs <= this.plan.windowMs && Math.abs(at - this.target) <= this.plan.windowMs;
+    if (isInWindow || (this.#state[slot]! & VOID) === 0) this.#counts[isInWindow ? 'committed' : 'outside'] += 1;
+    if (!isInWindow) return boundMs > this.plan.windowMs ? 'clock-too-wide' : 'outside-the-window';
     return 'counted';
   }
 
   /** Returns the counts over all invited agents. A slot with a conflict counts as ready if its standby is. */
   tally(): Tally {
-    const [ready, transit, conflict] = this.#standing as unknown as [number, number, number];
+    const [ready, transit, conflict] = this.#statusCounts as unknown as [number, number, number];
     return { invited: this.plan.invited.length, ready, conflict, transit };
   }
 
@@ -196,24 +196,24 @@ export class Operation {
     return verdict;
   }
 
-  #tell(slot: number): boolean {
-    if ((this.plan.standby[slot] ?? -1) === -1 || (this.#state[slot]! & STANDBY_TOLD) !== 0) return false;
-    this.#mark(slot, STANDBY_TOLD);
+  #activateStandby(slot: number): boolean {
+    if ((this.plan.standby[slot] ?? -1) === -1 || (this.#state[slot]! & STANDBY_INSTRUCTED) !== 0) return false;
+    this.#mark(slot, STANDBY_INSTRUCTED);
     this.#counts.extraSends += 1;
     return true;
   }
 
   #mark(slot: number, bit: number): void {
-    this.#standing[this.#standingOf(slot)]! -= 1;
+    this.#statusCounts[this.#slotStatus(slot)]! -= 1;
     this.#state[slot]! |= bit;
-    this.#standing[this.#standingOf(slot)]! += 1;
+    this.#statusCounts[this.#slotStatus(slot)]! += 1;
   }
 
-  #standingOf(slot: number): number {
+  #slotStatus(slot: number): number {
     const fate = this.plan.fate[slot]!;
     if (fate === ABSTAIN || fate === LATE_JOIN || (this.#state[slot]! & STOPPED) !== 0) return OUT;
     if (this.isReady(slot)) return READY;
-    return (this.#state[slot]! & (CONFLICT | STANDBY_TOLD)) === CONFLICT ? STUCK : TRANSIT;
+    return (this.#state[slot]! & (CONFLICT | STANDBY_INSTRUCTED)) === CONFLICT ? STUCK : TRANSIT;
   }
 
   #roleBit(slot: number, agent: number): number {
@@ -223,6 +223,6 @@ export class Operation {
     if (agent === -1 || agent !== standby[slot]) return 0;
     // A substitute takes the agent's own role from the start. A standby has a role only once it has been instructed.
     if (fate[slot] === SUBSTITUTED) return PREPARED;
-    return (this.#state[slot]! & STANDBY_TOLD) === 0 ? 0 : STANDBY_PREPARED;
+    return (this.#state[slot]! & STANDBY_INSTRUCTED) === 0 ? 0 : STANDBY_PREPARED;
   }
 }

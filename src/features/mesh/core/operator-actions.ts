@@ -29,12 +29,12 @@ export class OperatorActions {
 
   /** Returns counts of what `operate` would affect, without changing anything. */
   plan(request: mesh.Operate, now: number): Readonly<Record<string, number>> {
-    const agents = this.#agentsOf(request);
+    const agents = this.#targetAgents(request);
     const clusters = new Set(agents.map((agent) => this.#region.places.topology.clusterOf[agent]!));
     switch (request.action) {
       case 'heal':
         return {
-          restart: agents.filter((agent) => this.#region.registry.state[agent] === OFFLINE && this.#region.wasHeard(agent))
+          restart: agents.filter((agent) => this.#region.registry.state[agent] === OFFLINE && this.#region.hasReported(agent))
             .length,
           reload: agents.filter((agent) => this.#region.quarantined.has(agent)).length,
           breakers: this.#openBreakers(clusters, request.target, now).length,
@@ -59,7 +59,7 @@ export class OperatorActions {
   operate(request: mesh.Operate, now: number, out: Effects): Readonly<Record<string, number>> {
     const planned = this.plan(request, now);
     const { action, target, capability, note, by } = request;
-    const agents = this.#agentsOf(request);
+    const agents = this.#targetAgents(request);
     const clusters = new Set(agents.map((agent) => this.#region.places.topology.clusterOf[agent]!));
     const [kind, number] = target.split('/') as [string, string?];
     const level = kind === 'cluster' || kind === 'sector' ? kind : null;
@@ -69,7 +69,7 @@ export class OperatorActions {
     switch (action) {
       case 'heal': {
         const isTarget = new Set(agents);
-        this.#region.recovery.hurry(now, (agent) => isTarget.has(agent));
+        this.#region.recovery.retryNow(now, (agent) => isTarget.has(agent));
         out.timer('look', now); // includes agents lost since the last scan
         const reloaded = agents.filter((agent) => this.#region.quarantined.has(agent));
         this.#restores.request(reloaded, true, now, out);
@@ -131,7 +131,7 @@ export class OperatorActions {
   }
 
   /** The region's agents in a target such as `mesh`, `sector/7`, `cluster/74`, `agent/812` or `class/E`. */
-  #agentsOf({ target }: mesh.Operate): readonly number[] {
+  #targetAgents({ target }: mesh.Operate): readonly number[] {
     const { topology } = this.#region.places;
     const [kind, name = ''] = target.split('/') as [string, string?];
     const number = Number(name);

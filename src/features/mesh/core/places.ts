@@ -33,25 +33,25 @@ const TREE_MS = 25;
 const BEAT_MS = 1_000;
 const REMOTE_BEAT_MS = 5_000;
 
-const can = (...names: string[]): readonly Need[] => names.map((capability) => ({ capability }));
+const capabilities = (...names: string[]): readonly Need[] => names.map((capability) => ({ capability }));
 /** The default capabilities of each class. */
 export const SKILLS: readonly (readonly Need[])[] = [
-  can('routing', 'transform', 'cache'),
-  can('api', 'database', 'integration'),
-  can('reasoning', 'batch', 'training'),
-  can('embedding', 'inference', 'vision'),
-  can('sensor', 'local-state'),
-  can('judgment'),
+  capabilities('routing', 'transform', 'cache'),
+  capabilities('api', 'database', 'integration'),
+  capabilities('reasoning', 'batch', 'training'),
+  capabilities('embedding', 'inference', 'vision'),
+  capabilities('sensor', 'local-state'),
+  capabilities('judgment'),
 ];
 
-export class Places {
+export class MeshPlacement {
   readonly topology: Topology;
   readonly layout: MeshLayout;
   readonly treeMs: number;
   readonly skills: readonly (readonly Need[])[];
   /** The host of each cluster that is not on its default host. */
   readonly #moved = new Map<number, number>();
-  #agentsOf: (Uint32Array | null)[];
+  #agentsByHost: (Uint32Array | null)[];
 
   constructor(layout: MeshLayout) {
     const { shape = SHAPE, classCounts, regions, hosts, treeMs = TREE_MS, skills = SKILLS } = layout;
@@ -60,7 +60,7 @@ export class Places {
     this.layout = layout;
     this.treeMs = treeMs;
     this.skills = skills;
-    this.#agentsOf = hosts.map(() => null);
+    this.#agentsByHost = hosts.map(() => null);
   }
 
   regionOf(sector: number): number {
@@ -78,12 +78,12 @@ export class Places {
 
   /** Returns the host's agents in ascending order, which is also their order in its heartbeats. */
   agentsOn(host: number): Uint32Array {
-    const known = this.#agentsOf[host];
+    const known = this.#agentsByHost[host];
     if (known !== null && known !== undefined) return known;
     const { agents, clusterOf } = this.topology;
     const found: number[] = [];
     for (let agent = 0; agent < agents; agent++) if (this.hostOf(clusterOf[agent]!) === host) found.push(agent);
-    return (this.#agentsOf[host] = Uint32Array.from(found));
+    return (this.#agentsByHost[host] = Uint32Array.from(found));
   }
 
   move(cluster: number, host: number): void {
@@ -94,12 +94,12 @@ export class Places {
 
   /** Clears the cached agent lists. Call it when the topology grows or a cluster moves. */
   changed(): void {
-    this.#agentsOf = this.layout.hosts.map(() => null);
+    this.#agentsByHost = this.layout.hosts.map(() => null);
   }
 }
 
 /** Run-length encodes agent numbers as `first, count, first, count, ...`. The input may be in any order. */
-export function runsOf(agents: ArrayLike<number>): number[] {
+export function encodeRuns(agents: ArrayLike<number>): number[] {
   const runs: number[] = [];
   for (let i = 0; i < agents.length; i++) {
     const agent = agents[i]!;

@@ -17,7 +17,7 @@ test('what comes again and again is one incident a day, which counts', () => {
       escalated: false,
       isolates: false,
     } as const;
-    recovery.note({ at, ...busy, ...more }, at, out);
+    recovery.recordIncident({ at, ...busy, ...more }, at, out);
   };
   note(0, { times: 1 });
   note(HOUR_MS, { where: 'cluster/3' });

@@ -38,9 +38,9 @@ export interface Incident {
 }
 
 /** Restarts are retried with backoff and without a limit, because work depends on the agent. */
-const AGAIN: RetryPolicy = { baseMs: 2_000, capMs: 300_000, triesMax: Infinity };
+const RESTART_RETRY: RetryPolicy = { baseMs: 2_000, capMs: 300_000, triesMax: Infinity };
 /** A restart request that is unanswered for this long counts as failed. */
-const ANSWER_MS = 30_000;
+const RESTART_TIMEOUT_MS = 30_000;
 /** After this many failed restarts, the failure is escalated to an operator. */
 const ESCALATED_AFTER = 2;
 /** About 200 kB in total. Incidents are also dropped after a week. */
@@ -50,12 +50,12 @@ const INCIDENTS_MS = 7 * DAY_MS;
 const HOUR_MS = 3_600_000;
 const DAY_HOURS = 24;
 /**
- * Failures are cascading if their count grows by the factor `GROWS` twice in three consecutive spans, and the last span has at
- * least `SPREADING_MIN`.
+ * Failures are cascading if their count grows by the factor `CASCADE_GROWTH` twice in three consecutive spans, and the last span has at
+ * least `CASCADE_MIN`.
  */
 const SPAN_MS = 5_000;
-const GROWS = 1.5;
-const SPREADING_MIN = 20;
+const CASCADE_GROWTH = 1.5;
+const CASCADE_MIN = 20;
 
 /** `at` is when the next restart is due or, while `asked` is true, when it was requested. */
 interface Ticket {
@@ -72,9 +72,9 @@ export class Recovery {
   /** New failures by sector, for each of the last four spans. */
   readonly #spans: Map<number, number>[] = [new Map()];
   #spanAt = -Infinity;
-  /** Lost agents by hour since the epoch. `#counted` has the hours whose count is not stored yet. */
+  /** Lost agents by hour since the epoch. `#dirtyHours` has the hours whose count is not stored yet. */
   readonly #lost = new Map<number, number>();
-  readonly #counted = new Set<number>();
+  readonly #dirtyHours = new Set<number>();
 
   load(table: 'incident' | 'lost', key: string, value: Json): void {
     if (table === 'lost') this.#lost.set(Number(key), value as number);
@@ -91,8 +91,8 @@ export class Recovery {
   }
 
   /** Records an incident. `number` distinguishes incidents with the same timestamp. */
-  note(incident: Incident, number: number, out: Effects): void {
-    if (incident.times !== undefined && this.#noteAgain(incident, incident.times, out)) return;
+  recordIncident(incident: Incident, number: number, out: Effects): void {
+    if (incident.times !== undefined && this.#mergeRecurring(incident, incident.times, out)) return;
     const key = `${String(incident.at).padStart(16, '0')}/${number}`;
     this.#incidents.set(key, incident);
     out.put('incident', key, { ...incident });
@@ -104,7 +104,7 @@ export class Recovery {
   }
 
   /** Adds a recurring incident to a matching record of the last day. Returns false if there is none. */
-  #noteAgain({ failure, where, at, agents, done }: Incident, times: number, out: Effects): boolean {
+  #mergeRecurring({ failure, where, at, agents, done }: Incident, times: number, out: Effects): boolean {
     for (const [key, known] of this.#incidents) {
       if (known.times === undefined || known.failure !== failure || known.where !== where || at - known.at >= DAY_MS) continue;
       const again = { ...known, agents, done, times: known.times + times };
@@ -123,19 +123,19 @@ export class Recovery {
     return this.#tickets.get(agent)?.since ?? null;
   }
 
-  gone(agent: number, sector: number, now: number): void {
+  markLost(agent: number, sector: number, now: number): void {
     if (this.#tickets.has(agent)) return;
     this.#tickets.set(agent, { since: now, tries: 0, at: now, asked: false });
     const hour = Math.floor(now / HOUR_MS);
     this.#lost.set(hour, (this.#lost.get(hour) ?? 0) + 1);
-    this.#counted.add(hour);
+    this.#dirtyHours.add(hour);
     const span = this.#spans.at(-1)!;
     span.set(sector, (span.get(sector) ?? 0) + 1);
   }
 
   /** Stores the hourly counts that changed since the last call, and drops those older than a day. */
-  keepCounts(out: Effects): void {
-    for (const hour of this.#counted) {
+  storeCounts(out: Effects): void {
+    for (const hour of this.#dirtyHours) {
       out.put('lost', String(hour), this.#lost.get(hour)!);
       for (const old of this.#lost.keys())
         if (old <= hour - DAY_HOURS) {
@@ -143,7 +143,7 @@ export class Recovery {
           out.put('lost', String(old), null);
         }
     }
-    this.#counted.clear();
+    this.#dirtyHours.clear();
   }
 
   lostInDay(now: number): number {
@@ -152,7 +152,7 @@ export class Recovery {
   }
 
   /** Closes the ticket of an agent that is back. Returns how long it was down, or null if it had no ticket. */
-  back(agent: number, now: number): number | null {
+  markRecovered(agent: number, now: number): number | null {
     const ticket = this.#tickets.get(agent);
     if (ticket === undefined) return null;
     this.#tickets.delete(agent);
@@ -164,7 +164,7 @@ export class Recovery {
     const agents: number[] = [];
     const escalate: number[] = [];
     for (const [agent, ticket] of this.#tickets) {
-      if (ticket.asked && now - ticket.at >= ANSWER_MS) this.failed(agent, now, random);
+      if (ticket.asked && now - ticket.at >= RESTART_TIMEOUT_MS) this.failed(agent, now, random);
       if (ticket.asked || ticket.at > now) continue;
       if (ticket.tries === ESCALATED_AFTER) escalate.push(agent);
       ticket.tries += 1;
@@ -180,18 +180,18 @@ export class Recovery {
     if (ticket === undefined || !ticket.asked) return;
     ticket.asked = false;
     const retry = nextRetry(
-      AGAIN,
-      { failures: ticket.tries, now, deadline: Infinity, retryAfterMs: AGAIN.baseMs * ticket.tries },
+      RESTART_RETRY,
+      { failures: ticket.tries, now, deadline: Infinity, retryAfterMs: RESTART_RETRY.baseMs * ticket.tries },
       random,
     );
     ticket.at = retry.ok ? retry.at : Infinity;
   }
 
   /** Makes the matching tickets due at once and resets their backoff, on an operator's request. Returns their number. */
-  hurry(now: number, isMeant: (agent: number) => boolean): number {
+  retryNow(now: number, isTarget: (agent: number) => boolean): number {
     let count = 0;
     for (const [agent, ticket] of this.#tickets) {
-      if (!isMeant(agent)) continue;
+      if (!isTarget(agent)) continue;
       ticket.at = now;
       ticket.asked = false;
       ticket.tries = 0;
@@ -201,7 +201,7 @@ export class Recovery {
   }
 
   /** Returns the worst sector if failures are cascading, otherwise null. Call it at least once per span. */
-  spreading(now: number): { readonly sector: number; readonly failures: readonly number[] } | null {
+  detectCascade(now: number): { readonly sector: number; readonly failures: readonly number[] } | null {
     if (now - this.#spanAt < SPAN_MS) return null;
     this.#spanAt = now;
     const failures = this.#spans.map((span) => [...span.values()].reduce((sum, count) => sum + count, 0));
@@ -210,7 +210,7 @@ export class Recovery {
     for (const [sector, count] of this.#spans.at(-1)!) if (count > most) [worst, most] = [sector, count];
     this.#spans.push(new Map());
     if (this.#spans.length > 4) this.#spans.shift();
-    const grows = failures.length >= 3 && failures.slice(-3).every((count, i, all) => i === 0 || count >= GROWS * all[i - 1]!);
-    return grows && failures.at(-3)! > 0 && failures.at(-1)! >= SPREADING_MIN ? { sector: worst, failures } : null;
+    const grows = failures.length >= 3 && failures.slice(-3).every((count, i, all) => i === 0 || count >= CASCADE_GROWTH * all[i - 1]!);
+    return grows && failures.at(-3)! > 0 && failures.at(-1)! >= CASCADE_MIN ? { sector: worst, failures } : null;
   }
 }

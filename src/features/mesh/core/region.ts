@@ -7,7 +7,7 @@ import type { Effects } from '../../../core/ports/index.ts';
 import { Breakers } from './breakers.ts';
 import { ConflictLog } from './conflicts.ts';
 import { Estimator } from './estimator.ts';
-import type { Places } from './places.ts';
+import type { MeshPlacement } from './places.ts';
 import { type Incident, Recovery } from './recovery.ts';
 import { Registry } from './registry.ts';
 import { Outages } from './service.ts';
@@ -16,7 +16,7 @@ export const BEAT_MS = 1_000;
 const JOINED_MS = 10_000;
 
 export class Region {
-  readonly places: Places;
+  readonly places: MeshPlacement;
   readonly registry: Registry;
   readonly estimator: Estimator;
   readonly breakers: Breakers;
@@ -32,7 +32,7 @@ export class Region {
   #newUntil = Infinity;
   #lastId = 0;
 
-  constructor(places: Places, me: number) {
+  constructor(places: MeshPlacement, me: number) {
     this.places = places;
     this.me = me;
     this.registry = new Registry(places.topology, places.layout.expected);
@@ -61,7 +61,7 @@ export class Region {
     return this.registry.heardAt[agent] === -Infinity && agent >= this.#newFrom && now < this.#newUntil;
   }
 
-  wasHeard(agent: number): boolean {
+  hasReported(agent: number): boolean {
     return this.registry.heardAt[agent] !== -Infinity;
   }
 
@@ -84,10 +84,10 @@ export class Region {
     return (this.#lastId += 1);
   }
 
-  reportIncident(seen: Omit<Incident, 'at' | 'escalated' | 'isolates'> & Partial<Incident>, now: number, out: Effects): void {
-    const { failure, where, done, escalated = true, isolates = false } = seen;
+  reportIncident(incident: Omit<Incident, 'at' | 'escalated' | 'isolates'> & Partial<Incident>, now: number, out: Effects): void {
+    const { failure, where, done, escalated = true, isolates = false } = incident;
     const number = this.nextId();
-    this.recovery.note({ ...seen, at: now, escalated, isolates }, number, out);
+    this.recovery.recordIncident({ ...incident, at: now, escalated, isolates }, number, out);
     const id = `incident/${this.me}/${now}/${number}`;
     if (escalated) this.escalate(id, failure, 3, `${where}: ${done}`, now + 60_000, now, out);
   }

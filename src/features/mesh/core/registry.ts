@@ -17,7 +17,7 @@ import {
 } from '../../../core/structures/index.ts';
 import { CLASSES, HUMAN, type ImpedanceClass, PRIOR_FORWARD_MS, PRIOR_SERVICE_MS } from './classes.ts';
 import type { MeshLayout } from './places.ts';
-import { extended, type Topology } from './topology.ts';
+import { ensureCapacity, type Topology } from './topology.ts';
 
 /** The score above which an agent is degraded: a lead of 2,000 ms. */
 export const DEGRADED_ABOVE = 800;
@@ -59,7 +59,7 @@ export interface AgentRow {
   readonly observations: number;
 }
 
-export type Routed =
+export type RouteResult =
   | { readonly ok: true; readonly agents: readonly number[] }
   | { readonly ok: false; readonly reason: 'no-capable-agent'; readonly lacking: NoMatch };
 
@@ -89,7 +89,7 @@ export class Registry {
   /** The numbers of all agents except people. */
   everybody: Uint32Array = new Uint32Array(0);
   #succeeded: Uint16Array = new Uint16Array(0); // by agent and span
-  #asked: Uint16Array = new Uint16Array(0);
+  #requests: Uint16Array = new Uint16Array(0);
   #span = 0;
   #rows = 0;
   #matcher: CapabilityMatcher;
@@ -102,7 +102,7 @@ export class Registry {
     this.topology = topology;
     this.#expected = expected;
     this.#matcher = new CapabilityMatcher(topology.agents);
-    this.#health = rollupOf(topology);
+    this.#health = buildHealthRollup(topology);
     this.grow();
   }
 
@@ -114,22 +114,22 @@ export class Registry {
   grow(): void {
     const { agents, classOf } = this.topology;
     const from = this.#rows;
-    this.state = extended(this.state, agents);
-    this.observations = extended(this.observations, agents);
-    this.forwardMs = extended(this.forwardMs, agents);
-    this.reverseMs = extended(this.reverseMs, agents);
-    this.serviceMs = extended(this.serviceMs, agents);
-    this.wakeLateMs = extended(this.wakeLateMs, agents);
-    this.impedanceMs = extended(this.impedanceMs, agents);
-    this.usualMs = extended(this.usualMs, agents);
-    this.score = extended(this.score, agents);
-    this.queueDepth = extended(this.queueDepth, agents);
-    this.queueAt = extended(this.queueAt, agents);
-    this.heardAt = extended(this.heardAt, agents);
-    this.context = extended(this.context, agents);
-    this.residual = extended(this.residual, agents * 3);
-    this.#succeeded = extended(this.#succeeded, agents * SPANS);
-    this.#asked = extended(this.#asked, agents * SPANS);
+    this.state = ensureCapacity(this.state, agents);
+    this.observations = ensureCapacity(this.observations, agents);
+    this.forwardMs = ensureCapacity(this.forwardMs, agents);
+    this.reverseMs = ensureCapacity(this.reverseMs, agents);
+    this.serviceMs = ensureCapacity(this.serviceMs, agents);
+    this.wakeLateMs = ensureCapacity(this.wakeLateMs, agents);
+    this.impedanceMs = ensureCapacity(this.impedanceMs, agents);
+    this.usualMs = ensureCapacity(this.usualMs, agents);
+    this.score = ensureCapacity(this.score, agents);
+    this.queueDepth = ensureCapacity(this.queueDepth, agents);
+    this.queueAt = ensureCapacity(this.queueAt, agents);
+    this.heardAt = ensureCapacity(this.heardAt, agents);
+    this.context = ensureCapacity(this.context, agents);
+    this.residual = ensureCapacity(this.residual, agents * 3);
+    this.#succeeded = ensureCapacity(this.#succeeded, agents * SPANS);
+    this.#requests = ensureCapacity(this.#requests, agents * SPANS);
     this.#rows = agents;
     const { forwardMs, serviceMs } = this.#expected;
     for (let agent = from; agent < agents; agent++) {
@@ -141,7 +141,7 @@ export class Registry {
       this.setImpedance(agent, forwardMs[agentClass]! + serviceMs[agentClass]!);
     }
     this.everybody = Uint32Array.from(classOf.subarray(0, agents).keys()).filter((agent) => classOf[agent] !== HUMAN);
-    this.#health = rollupOf(this.topology);
+    this.#health = buildHealthRollup(this.topology);
     this.#matcher = new CapabilityMatcher(agents);
     for (const [agent, skills] of this.#skills) this.#matcher.describe(agent, skills);
     for (let agent = 0; agent < agents; agent++) {
@@ -158,7 +158,7 @@ export class Registry {
     return true;
   }
 
-  skillsOf(agent: number): readonly Need[] {
+  agentCapabilities(agent: number): readonly Need[] {
     return this.#skills.get(agent) ?? [];
   }
 
@@ -168,12 +168,12 @@ export class Registry {
     this.#matcher.setAvailable(agent, this.state[agent] < OFFLINE);
   }
 
-  stateOf(agent: number): Health {
+  healthState(agent: number): Health {
     return HEALTH_STATES[this.state[agent]!]!;
   }
 
   /** Records a heartbeat from the agent or its host. This brings an offline agent back, but does not lift a quarantine. */
-  heard(agent: number, at: number, queueDepth: number | null = null): void {
+  recordHeartbeat(agent: number, at: number, queueDepth: number | null = null): void {
     if (at < this.heardAt[agent]!) return; // out of order
     this.heardAt[agent] = at;
     if (queueDepth !== null) {
@@ -195,22 +195,22 @@ export class Registry {
   }
 
   record(agent: number, now: number, succeeded: boolean): void {
-    this.#turnTo(now);
+    this.#advanceSpan(now);
     const at = agent * SPANS + (this.#span % SPANS);
-    if (this.#asked[at] === 65_535) return; // the counter is full, and the rate is known well enough
-    this.#asked[at]! += 1;
+    if (this.#requests[at] === 65_535) return; // the counter is full, and the rate is known well enough
+    this.#requests[at]! += 1;
     if (succeeded) this.#succeeded[at]! += 1;
   }
 
   /** Returns the success rate in the last hour from 0 to 1, or null if there were no requests. */
   reliability(agent: number, now: number): number | null {
-    this.#turnTo(now);
-    let [asked, succeeded] = [0, 0];
+    this.#advanceSpan(now);
+    let [requests, succeeded] = [0, 0];
     for (let at = agent * SPANS; at < (agent + 1) * SPANS; at++) {
-      asked += this.#asked[at]!;
+      requests += this.#requests[at]!;
       succeeded += this.#succeeded[at]!;
     }
-    return asked === 0 ? null : succeeded / asked;
+    return requests === 0 ? null : succeeded / requests;
   }
 
   read(agent: number, now: number): AgentRow {
@@ -232,8 +232,8 @@ export class Registry {
       impedanceMs: this.impedanceMs[agent]!,
       impedanceScore: this.score[agent]!,
       reliability: this.reliability(agent, now),
-      instability: instabilityOf(this.residual, agent),
-      state: this.stateOf(agent),
+      instability: agentInstability(this.residual, agent),
+      state: this.healthState(agent),
       observations: this.observations[agent]!,
     };
   }
@@ -249,18 +249,18 @@ export class Registry {
       isWanted = () => true,
       scoreMax = ROUTABLE_UP_TO,
     }: { readonly isWanted?: (agent: number) => boolean; readonly scoreMax?: number } = {},
-  ): Routed {
+  ): RouteResult {
     const cost = new Uint16Array(this.#rows).fill(LEFT_OUT);
-    const fit = this.capable(needs).filter((agent) => this.score[agent]! <= scoreMax && isWanted(agent));
-    const settled = fit.filter((agent) => this.observations[agent]! >= SETTLED_AFTER);
-    for (const agent of settled.length > 0 ? settled : fit) cost[agent] = this.score[agent]!;
+    const eligible = this.capable(needs).filter((agent) => this.score[agent]! <= scoreMax && isWanted(agent));
+    const settled = eligible.filter((agent) => this.observations[agent]! >= SETTLED_AFTER);
+    for (const agent of settled.length > 0 ? settled : eligible) cost[agent] = this.score[agent]!;
     const agents = this.#matcher.match({ needs, limit }, cost).filter((agent) => cost[agent] !== LEFT_OUT);
     if (agents.length > 0) return { ok: true, agents };
     return { ok: false, reason: 'no-capable-agent', lacking: this.lacking(needs) };
   }
 
   /** Exports the measurements of `count` agents from `first` on for a backup: four values each, multiplied by 1,000. */
-  measured(first: number, count: number): readonly number[] {
+  exportMeasurements(first: number, count: number): readonly number[] {
     const figures: number[] = [];
     for (let agent = first; agent < Math.min(this.#rows, first + count); agent++)
       for (const each of [this.forwardMs, this.reverseMs, this.serviceMs, this.observations])
@@ -269,7 +269,7 @@ export class Registry {
   }
 
   /** Imports measurements from a backup. Their observation count is capped, so that new samples soon outweigh them. */
-  recall(first: number, figures: readonly number[]): void {
+  importMeasurements(first: number, figures: readonly number[]): void {
     for (let i = 0; i < figures.length && first + i / 4 < this.#rows; i += 4) {
       const agent = first + i / 4;
       this.forwardMs[agent] = figures[i]! / 1_000;
@@ -285,7 +285,7 @@ export class Registry {
   }
 
   lacking(needs: readonly Need[]): NoMatch {
-    return this.#matcher.whyNobody({ needs, limit: 0 });
+    return this.#matcher.explainNoMatch({ needs, limit: 0 });
   }
 
   /** Returns the agent counts by state for a cluster, or for the whole mesh. */
@@ -298,11 +298,11 @@ export class Registry {
     return this.#health.agents(this.topology.agents + this.topology.clusters + sector);
   }
 
-  #turnTo(now: number): void {
+  #advanceSpan(now: number): void {
     const span = Math.floor(now / SPAN_MS);
     if (span <= this.#span) return;
     for (let each = Math.max(this.#span + 1, span - SPANS + 1); each <= span; each++)
-      for (let at = each % SPANS; at < this.#rows * SPANS; at += SPANS) this.#asked[at] = this.#succeeded[at] = 0;
+      for (let at = each % SPANS; at < this.#rows * SPANS; at += SPANS) this.#requests[at] = this.#succeeded[at] = 0;
     this.#span = span;
   }
 }
@@ -314,11 +314,11 @@ export function impedanceScore(leadMs: number): number {
 }
 
 /** Returns a robust coefficient of variation, (q90 - q10) / (2.56 q50). The residuals are logarithms, so q50 cancels out. */
-export function instabilityOf(residual: Float32Array, agent: number): number {
+export function agentInstability(residual: Float32Array, agent: number): number {
   return (residual[agent * 3 + 2]! - residual[agent * 3]!) / 2.56;
 }
 
-function rollupOf({ agents, clusters, shape, clusterOf, sectorOf }: Topology): HealthRollup {
+function buildHealthRollup({ agents, clusters, shape, clusterOf, sectorOf }: Topology): HealthRollup {
   const root = agents + clusters + shape.sectors;
   const parent = new Int32Array(root + 1).fill(root);
   for (let agent = 0; agent < agents; agent++) parent[agent] = agents + clusterOf[agent]!;

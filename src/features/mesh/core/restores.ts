@@ -5,7 +5,7 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { OFFLINE } from './registry.ts';
-import { majorityOf } from './suspicions.ts';
+import { mostCommonValue } from './suspicions.ts';
 import type { Region } from './region.ts';
 
 const RESTORED_AT_ONCE = 1_024;
@@ -68,16 +68,16 @@ export class Restores {
   #goodContext(cluster: number): GoodContext {
     const { topology } = this.#region.places;
     const second = topology.secondSectorOf[cluster]!;
-    const isWell = (agent: number): boolean =>
+    const isHealthy = (agent: number): boolean =>
       this.#region.registry.state[agent]! < OFFLINE && this.#region.registry.context[agent] !== 0;
-    const circles = [
+    const peerGroups = [
       () => topology.members(cluster),
       () => (second === -1 ? [] : topology.clustersOf(second).flatMap((each) => topology.members(each))),
       () => [...this.#region.agents],
     ];
-    for (const circle of circles) {
-      const peers = circle().filter(isWell);
-      const { value } = majorityOf(peers.map((each) => this.#region.registry.context[each]!));
+    for (const peerGroup of peerGroups) {
+      const peers = peerGroup().filter(isHealthy);
+      const { value } = mostCommonValue(peers.map((each) => this.#region.registry.context[each]!));
       if (value !== null) return { context: value, from: peers.find((each) => this.#region.registry.context[each] === value)! };
     }
     return { context: 0, from: -1 };

@@ -9,12 +9,12 @@ const DAY_MS = 86_400_000;
 const DAYS_KEPT = 31;
 const OUTAGES_KEPT = 256;
 /** How often the day's counts are stored while nothing changes. A crash loses at most this much. */
-const KEEP_EVERY_MS = 60_000;
+const STORE_EVERY_MS = 60_000;
 /** Time spent below full service in this period after the start is not counted. */
 const STARTING_MS = 10_000;
 export const SERVING_PERMILLE = 950;
 
-export interface ServiceDay {
+export interface AvailabilityDay {
   /** Days since the Unix epoch, in UTC. */
   readonly day: number;
   up_ms: number;
@@ -29,9 +29,9 @@ export interface Outage {
   readonly longest_ms: number;
 }
 
-export interface Service {
+export interface AvailabilityReport {
   readonly at: Millis;
-  readonly days: readonly ServiceDay[];
+  readonly days: readonly AvailabilityDay[];
   /** Past outages, oldest first. */
   readonly outages: readonly Outage[];
   /** The sectors and clusters that are still down, and since when. */
@@ -43,14 +43,14 @@ export interface Service {
 }
 
 export class Availability {
-  readonly #days = new Map<number, ServiceDay>();
+  readonly #days = new Map<number, AvailabilityDay>();
   #at: Millis | null = null;
   #startedAt: Millis = 0;
-  #keptAt: Millis = 0;
+  #storedAt: Millis = 0;
   #wasFull = true;
 
   load(value: Json): void {
-    const day = value as unknown as ServiceDay;
+    const day = value as unknown as AvailabilityDay;
     this.#days.set(day.day, { ...day });
   }
 
@@ -58,7 +58,7 @@ export class Availability {
     this.#startedAt = now;
   }
 
-  get days(): readonly ServiceDay[] {
+  get days(): readonly AvailabilityDay[] {
     return [...this.#days.values()];
   }
 
@@ -79,8 +79,8 @@ export class Availability {
     this.#days.set(number, day);
     day.up_ms += now - before;
     if (isFull) day.full_ms += now - before;
-    if (isFull === this.#wasFull && now - this.#keptAt < KEEP_EVERY_MS) return;
-    [this.#keptAt, this.#wasFull] = [now, isFull];
+    if (isFull === this.#wasFull && now - this.#storedAt < STORE_EVERY_MS) return;
+    [this.#storedAt, this.#wasFull] = [now, isFull];
     out.put('day', String(number), { ...day });
     for (const old of this.#days.keys())
       if (old <= number - DAYS_KEPT) {
@@ -92,22 +92,22 @@ export class Availability {
 
 export class Outages {
   readonly #since = new Map<string, Millis>();
-  readonly #over: Outage[] = [];
+  readonly #ended: Outage[] = [];
 
   load(value: Json): void {
-    this.#over.push(value as unknown as Outage);
+    this.#ended.push(value as unknown as Outage);
   }
 
   get over(): readonly Outage[] {
-    return this.#over;
+    return this.#ended;
   }
 
-  get open(): Service['open'] {
+  get open(): AvailabilityReport['open'] {
     return [...this.#since].map(([where, since]) => ({ where, since }));
   }
 
   /** Updates the outages from the complete set of sectors and clusters that are down now. */
-  look(down: ReadonlySet<string>, now: Millis, out: Effects): void {
+  update(down: ReadonlySet<string>, now: Millis, out: Effects): void {
     const ended = { sector: [] as number[], cluster: [] as number[] };
     for (const [where, since] of this.#since)
       if (!down.has(where)) {
@@ -118,13 +118,13 @@ export class Outages {
     for (const kind of ['sector', 'cluster'] as const) {
       if (ended[kind].length === 0) continue;
       const outage: Outage = { at: now, kind, count: ended[kind].length, longest_ms: Math.max(...ended[kind]) };
-      this.#over.push(outage);
-      out.put('outage', keyOf(outage), { ...outage });
-      if (this.#over.length > OUTAGES_KEPT) out.put('outage', keyOf(this.#over.shift()!), null);
+      this.#ended.push(outage);
+      out.put('outage', outageKey(outage), { ...outage });
+      if (this.#ended.length > OUTAGES_KEPT) out.put('outage', outageKey(this.#ended.shift()!), null);
     }
   }
 }
 
-function keyOf({ at, kind }: Outage): string {
+function outageKey({ at, kind }: Outage): string {
   return `${String(at).padStart(16, '0')}/${kind}`;
 }

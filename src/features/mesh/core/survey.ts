@@ -8,7 +8,7 @@ import type { QuantileSketch } from '../../../core/structures/index.ts';
 import { clusterSketch, leadSketch } from './arrival.ts';
 import type { Breakers } from './breakers.ts';
 import { CLASSES, HUMAN } from './classes.ts';
-import type { Places } from './places.ts';
+import type { MeshPlacement } from './places.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
 /** Agents per input. They take 0.2 ms, or 1 ms before JIT compilation. */
@@ -18,7 +18,7 @@ const BEST_MAX = 64;
 const SECTORS_AT_ONCE = 8;
 
 export class Survey {
-  readonly #places: Places;
+  readonly #places: MeshPlacement;
   readonly #registry: Registry;
   readonly #breakers: Breakers;
   readonly #agents: Uint32Array;
@@ -34,7 +34,7 @@ export class Survey {
   readonly sectorLeads: number[][] | null;
 
   /** With a `region`, the survey also builds a sketch for each of that region's sectors. */
-  constructor(places: Places, registry: Registry, breakers: Breakers, agents: Uint32Array, region: number | null) {
+  constructor(places: MeshPlacement, registry: Registry, breakers: Breakers, agents: Uint32Array, region: number | null) {
     this.#places = places;
     this.#registry = registry;
     this.#breakers = breakers;
@@ -82,10 +82,10 @@ export class Survey {
   #compare(agent: number, agentClass: number, isRoutable: (agent: number) => boolean): void {
     if (!isRoutable(agent)) return;
     const score = this.#registry.score[agent]!;
-    const scoreOf = (capability: string): number => this.#best.get(capability)?.score ?? Infinity;
-    for (const { capability } of this.#registry.skillsOf(agent))
-      if (score < scoreOf(capability)) this.#best.set(capability, { capability, agent, score });
-    this.#worst[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => scoreOf(capability)));
+    const bestScore = (capability: string): number => this.#best.get(capability)?.score ?? Infinity;
+    for (const { capability } of this.#registry.agentCapabilities(agent))
+      if (score < bestScore(capability)) this.#best.set(capability, { capability, agent, score });
+    this.#worst[agentClass] = Math.max(...this.#places.skills[agentClass]!.map(({ capability }) => bestScore(capability)));
   }
 
   /** The sketch of each class, flattened as bucket, count, bucket, count, ... */

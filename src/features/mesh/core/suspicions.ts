@@ -23,7 +23,7 @@ const APART_MS = 1_000;
 /** The oldest suspects beyond this are forgotten. A faulty agent will be found again. */
 const SUSPECTS_MAX = 4_096;
 /** The most suspects that are asked again with one question, newest first. */
-const LOOKED_AT_MAX = 64;
+const RECHECKED_MAX = 64;
 
 export interface Contradiction {
   readonly agent: number;
@@ -54,36 +54,36 @@ export class Suspicions {
 
   /** The suspects to ask again, newest first. */
   get agents(): readonly number[] {
-    return [...this.#suspects.keys()].slice(-LOOKED_AT_MAX).toReversed();
+    return [...this.#suspects.keys()].slice(-RECHECKED_MAX).toReversed();
   }
 
   /**
    * Processes the answers to one question, where '' means no answer. Returns the agents that reached `STRIKES` contradictions.
    */
-  hear(question: string, answers: ReadonlyMap<number, string>, by: Peers, now: number): readonly Contradiction[] {
-    const spoke = [...answers].filter(([, said]) => said !== '').map(([agent]) => agent);
-    const known = majorityOf(spoke.map((agent) => by.context[agent])).value;
-    const peers = spoke.filter((agent) => by.context[agent] === known);
-    const all = agreedOn(peers, answers);
-    for (const kind of grouped(peers, by.classOf)) {
-      const agreed = kind.length < PEERS_MIN ? all : agreedOn(kind, answers);
+  checkAnswers(question: string, answers: ReadonlyMap<number, string>, by: Peers, now: number): readonly Contradiction[] {
+    const responders = [...answers].filter(([, said]) => said !== '').map(([agent]) => agent);
+    const majorityContext = mostCommonValue(responders.map((agent) => by.context[agent])).value;
+    const peers = responders.filter((agent) => by.context[agent] === majorityContext);
+    const all = consensusAnswer(peers, answers);
+    for (const sameClass of grouped(peers, by.classOf)) {
+      const agreed = sameClass.length < PEERS_MIN ? all : consensusAnswer(sameClass, answers);
       if (agreed === null) continue;
-      for (const agent of kind) if (answers.get(agent) !== agreed && !this.#suspects.has(agent)) this.#suspects.set(agent, NONE);
+      for (const agent of sameClass) if (answers.get(agent) !== agreed && !this.#suspects.has(agent)) this.#suspects.set(agent, NONE);
     }
-    const guilty: Contradiction[] = [];
+    const faulty: Contradiction[] = [];
     for (const cluster of grouped(peers, by.clusterOf)) {
-      const agreed = agreedOn(cluster, answers);
+      const agreed = consensusAnswer(cluster, answers);
       if (agreed === null) continue; // no consensus, so suspects stay suspects
       const fact = `${question}\n${agreed}`;
       for (const agent of cluster) {
         const said = answers.get(agent)!;
         const last = this.#suspects.get(agent) ?? NONE;
-        const isAlone = said !== agreed;
-        if (isAlone && (last.fact === fact || now - last.at < APART_MS)) continue;
+        const disagrees = said !== agreed;
+        if (disagrees && (last.fact === fact || now - last.at < APART_MS)) continue;
         this.#suspects.delete(agent);
-        if (!isAlone) continue;
+        if (!disagrees) continue;
         const times = last.times + 1;
-        if (times === STRIKES) guilty.push({ agent, times, said, peersSaid: agreed });
+        if (times === STRIKES) faulty.push({ agent, times, said, peersSaid: agreed });
         else this.#suspects.set(agent, { times, at: now, fact });
       }
     }
@@ -91,27 +91,27 @@ export class Suspicions {
       if (this.#suspects.size <= SUSPECTS_MAX) break;
       this.#suspects.delete(agent);
     }
-    return guilty;
+    return faulty;
   }
 }
 
-function grouped(agents: readonly number[], groupOf: ArrayLike<number>): Iterable<readonly number[]> {
+function grouped(agents: readonly number[], groupByAgent: ArrayLike<number>): Iterable<readonly number[]> {
   const groups = new Map<number, number[]>();
   for (const agent of agents) {
-    const group = groups.get(groupOf[agent]!);
-    if (group === undefined) groups.set(groupOf[agent]!, [agent]);
+    const group = groups.get(groupByAgent[agent]!);
+    if (group === undefined) groups.set(groupByAgent[agent]!, [agent]);
     else group.push(agent);
   }
   return groups.values();
 }
 
 /** Returns the answer that nearly all of the agents gave, or null if there is none or they are too few. */
-function agreedOn(agents: readonly number[], answers: ReadonlyMap<number, string>): string | null {
-  const { value, count } = majorityOf(agents.map((agent) => answers.get(agent)!));
+function consensusAnswer(agents: readonly number[], answers: ReadonlyMap<number, string>): string | null {
+  const { value, count } = mostCommonValue(agents.map((agent) => answers.get(agent)!));
   return agents.length >= PEERS_MIN && count * 100 >= AGREED_PERCENT * agents.length ? value : null;
 }
 
-export function majorityOf<T>(values: Iterable<T>): { readonly value: T | null; readonly count: number } {
+export function mostCommonValue<T>(values: Iterable<T>): { readonly value: T | null; readonly count: number } {
   const counts = new Map<T, number>();
   let [value, most] = [null as T | null, 0];
   for (const each of values) {

@@ -40,18 +40,18 @@ export class Topology {
   readonly backupCoordinator: Int32Array;
   readonly #sectorClusters: readonly number[][];
   readonly #sectorAgents: Int32Array;
-  #placeOf = new Uint16Array(0); // each agent's position in its cluster
+  #position = new Uint16Array(0); // each agent's position in its cluster
   readonly #members: number[][] = []; // by cluster, in order of position
 
   /** `classCounts` is the number of agents of each class. By default, the standard mix is scaled to fill the shape. */
-  constructor(shape: Shape = SHAPE, classCounts: readonly number[] = mixOf(capacityOf(shape))) {
+  constructor(shape: Shape = SHAPE, classCounts: readonly number[] = defaultClassCounts(shapeCapacity(shape))) {
     const { sectors, clustersPerSector, agentsPerCluster } = shape;
     for (const [name, value] of Object.entries(shape))
       assert(Number.isInteger(value) && value >= 1, `mesh ${name} must be at least 1, got ${value}`);
     assert(sectors <= SECTORS_MAX, `a mesh can have at most ${SECTORS_MAX} sectors, got ${sectors}`);
     const total = classCounts.reduce((sum, count) => sum + count, 0);
     assert(classCounts.length === CLASSES.length, `${classCounts.length} classes: there are ${CLASSES.length}`);
-    assert(total <= capacityOf(shape), `${total} agents do not fit ${sectors} x ${clustersPerSector} x ${agentsPerCluster}`);
+    assert(total <= shapeCapacity(shape), `${total} agents do not fit ${sectors} x ${clustersPerSector} x ${agentsPerCluster}`);
     this.shape = shape;
     this.coordinator = new Int32Array(sectors).fill(-1);
     this.backupCoordinator = new Int32Array(sectors).fill(-1);
@@ -84,7 +84,7 @@ export class Topology {
   standbyOf(agent: number, isHealthy: (agent: number) => boolean): number {
     const members = this.#members[this.clusterOf[agent]!]!;
     const agentClass = this.classOf[agent];
-    let at = this.#placeOf[agent]!;
+    let at = this.#position[agent]!;
     for (let step = 1; step < members.length; step++) {
       at = at + 1 === members.length ? 0 : at + 1;
       const other = members[at]!;
@@ -125,11 +125,11 @@ export class Topology {
    */
   promote(cluster: number, isHealthy: (agent: number) => boolean): boolean {
     const backup = this.backupLead[cluster]!;
-    const fit = this.members(cluster).filter(isHealthy);
-    const next = fit.includes(backup) ? backup : fit.find((agent) => agent !== this.lead[cluster]);
+    const candidates = this.members(cluster).filter(isHealthy);
+    const next = candidates.includes(backup) ? backup : candidates.find((agent) => agent !== this.lead[cluster]);
     if (next === undefined) return false;
     this.lead[cluster] = next;
-    this.backupLead[cluster] = fit.find((agent) => agent !== next) ?? -1;
+    this.backupLead[cluster] = candidates.find((agent) => agent !== next) ?? -1;
     return true;
   }
 
@@ -138,27 +138,27 @@ export class Topology {
    * agent can take over.
    */
   takeOver(sector: number, isHealthy: (agent: number) => boolean): boolean {
-    const gone = this.coordinator[sector]!;
-    const fit: number[] = [];
+    const previous = this.coordinator[sector]!;
+    const candidates: number[] = [];
     for (const cluster of this.#sectorClusters[sector]!) {
       for (const agent of [this.lead[cluster]!, this.backupLead[cluster]!])
-        if (agent !== -1 && agent !== gone && this.classOf[agent] !== HUMAN && isHealthy(agent)) fit.push(agent);
+        if (agent !== -1 && agent !== previous && this.classOf[agent] !== HUMAN && isHealthy(agent)) candidates.push(agent);
     }
     const backup = this.backupCoordinator[sector]!;
-    const next = fit.includes(backup) ? backup : fit[0];
+    const next = candidates.includes(backup) ? backup : candidates[0];
     if (next === undefined) return false;
     this.coordinator[sector] = next;
-    this.backupCoordinator[sector] = fit.find((agent) => this.clusterOf[agent] !== this.clusterOf[next]) ?? -1;
+    this.backupCoordinator[sector] = candidates.find((agent) => this.clusterOf[agent] !== this.clusterOf[next]) ?? -1;
     return true;
   }
 
   #openCluster(sector: number): number {
     const { sectors } = this.shape;
     const cluster = this.clusters++;
-    this.sectorOf = extended(this.sectorOf, this.clusters);
-    this.secondSectorOf = extended(this.secondSectorOf, this.clusters);
-    this.lead = extended(this.lead, this.clusters);
-    this.backupLead = extended(this.backupLead, this.clusters);
+    this.sectorOf = ensureCapacity(this.sectorOf, this.clusters);
+    this.secondSectorOf = ensureCapacity(this.secondSectorOf, this.clusters);
+    this.lead = ensureCapacity(this.lead, this.clusters);
+    this.backupLead = ensureCapacity(this.backupLead, this.clusters);
     this.#members.push([]);
     // Spread the backup sectors of a sector's clusters, so that its loss adds a little load to many others.
     const ordinal = this.#sectorClusters[sector]!.push(cluster) - 1;
@@ -169,16 +169,16 @@ export class Topology {
   }
 
   #reserve(agents: number): void {
-    this.classOf = extended(this.classOf, agents);
-    this.clusterOf = extended(this.clusterOf, agents);
-    this.#placeOf = extended(this.#placeOf, agents);
+    this.classOf = ensureCapacity(this.classOf, agents);
+    this.clusterOf = ensureCapacity(this.clusterOf, agents);
+    this.#position = ensureCapacity(this.#position, agents);
   }
 
   #place(agentClass: number, cluster: number): void {
     const agent = this.agents++;
     this.classOf[agent] = agentClass;
     this.clusterOf[agent] = cluster;
-    this.#placeOf[agent] = this.#members[cluster]!.push(agent) - 1;
+    this.#position[agent] = this.#members[cluster]!.push(agent) - 1;
     this.#sectorAgents[this.sectorOf[cluster]!]! += 1;
   }
 
@@ -190,18 +190,18 @@ export class Topology {
   }
 }
 
-function capacityOf({ sectors, clustersPerSector, agentsPerCluster }: Shape): number {
+function shapeCapacity({ sectors, clustersPerSector, agentsPerCluster }: Shape): number {
   return sectors * clustersPerSector * agentsPerCluster;
 }
 
 /** Returns the default number of agents of each class for this total. The remainder from rounding goes to class A. */
-export function mixOf(agents: number): readonly number[] {
+export function defaultClassCounts(agents: number): readonly number[] {
   const [, ...others] = CLASS_COUNTS.map((count) => Math.floor((count * agents) / 30_000));
   return [agents - others.reduce((sum, count) => sum + count, 0), ...others];
 }
 
 /** Returns the array, or a larger copy if it has fewer than `size` elements. Doubling keeps repeated growth cheap. */
-export function extended<T extends Uint8Array | Uint16Array | Uint32Array | Int32Array | Float32Array | Float64Array>(
+export function ensureCapacity<T extends Uint8Array | Uint16Array | Uint32Array | Int32Array | Float32Array | Float64Array>(
   column: T,
   size: number,
 ): T {

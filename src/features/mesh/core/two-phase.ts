@@ -29,7 +29,7 @@ export class OutcomeCounts {
   }
 
   /** Returns the totals for `invited` agents. Agents that were never called count as missed. */
-  of(invited: number): mesh.Outcomes {
+  totals(invited: number): mesh.Outcomes {
     const { committed, aborted, failed } = this.#counts;
     const unknown = this.#counts.unknown + this.pending.size;
     return { committed, aborted, missed: invited - committed - aborted - failed - unknown, failed, unknown };

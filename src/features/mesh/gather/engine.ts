@@ -2,7 +2,7 @@
  * Runs one scatter-gather: it finds the members that offer a contract, calls them all, counts their answers until a quorum is
  * reached, and aborts the calls that are still open. A "hedge" is a second call to a slow member.
  */
-import { CancelledError, canonicalJson, copyJson, messageOf, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { CancelledError, canonicalJson, copyJson, errorMessage, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {
@@ -144,7 +144,7 @@ class GatherRun<R> {
 
   #answered(member: number, value: R, hedged: boolean): void {
     const latencyMs = this.#elapsed();
-    this.#tally!.answered(member, this.#keyOf(value), latencyMs);
+    this.#tally!.answered(member, this.#agreementKey(value), latencyMs);
     const twin = 2 * member + Number(!hedged);
     this.#calls.get(twin)?.abort(this.#unneeded);
     this.#calls.delete(twin);
@@ -159,11 +159,11 @@ class GatherRun<R> {
     const latencyMs = this.#elapsed();
     if (!this.#tally!.failed(member, latencyMs)) return;
     const { name, node = null } = this.#targets[member]!;
-    this.#outcomes.push({ ok: false, member: name, node, latencyMs, error: messageOf(error) });
+    this.#outcomes.push({ ok: false, member: name, node, latencyMs, error: errorMessage(error) });
     this.#advance();
   }
 
-  #keyOf(value: R): string | null {
+  #agreementKey(value: R): string | null {
     const { agreeOn } = this.#options;
     if (agreeOn === undefined) return '';
     const key = agreeOn(value);

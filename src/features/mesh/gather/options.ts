@@ -8,7 +8,7 @@ import {
   SkeinError,
   TIMER_MS_MAX,
 } from '../../../core/kernel/index.ts';
-import { countOf, type TallyRule } from './tally.ts';
+import { amountToCount, type TallyRule } from './tally.ts';
 import type { GatherOptions, GatherTarget, HedgeOptions } from '../../../platform/gather-types.ts';
 
 const HEDGE_BUDGET = 0.1;
@@ -45,7 +45,7 @@ export function invite(type: string, offering: readonly GatherTarget[], options:
   const named = new Set(options.members);
   const present = new Set(offering.map(({ name }) => name));
   const absent = [...named].filter((name) => !present.has(name));
-  if (absent.length > 0) throw new SkeinError('no-members', `gather: no available member called ${some(absent)} offers ${type}`);
+  if (absent.length > 0) throw new SkeinError('no-members', `gather: no available member called ${formatNames(absent)} offers ${type}`);
   const wanted = Object.entries(options.labels ?? {});
   const invited = offering.filter(
     ({ name, labels }) => (named.size === 0 || named.has(name)) && wanted.every(([key, value]) => labels?.[key] === value),
@@ -59,19 +59,19 @@ export function ruleFor(targets: readonly GatherTarget[], { quorum, hedge = fals
   const unsafe = hedge === false ? [] : targets.filter(({ idempotent }) => !idempotent).map(({ name }) => name);
   if (unsafe.length > 0)
     throw new InvalidOptionError(
-      `gather: hedging may call a member twice, which is not declared safe for ${some(unsafe)}: set idempotent: true where the member is defined, or do not hedge`,
+      `gather: hedging may call a member twice, which is not declared safe for ${formatNames(unsafe)}: set idempotent: true where the member is defined, or do not hedge`,
     );
   const invited = targets.length;
   const { budget = HEDGE_BUDGET, afterMs } = typeof hedge === 'object' ? hedge : {};
   return {
     invited,
-    needed: countOf(quorum ?? 1, invited),
+    needed: amountToCount(quorum ?? 1, invited),
     waitsForAll: quorum === undefined,
-    hedgeBudget: hedge === false ? 0 : countOf(budget, invited),
+    hedgeBudget: hedge === false ? 0 : amountToCount(budget, invited),
     hedgeAfterMs: afterMs,
   };
 }
 
-function some(names: readonly string[]): string {
+function formatNames(names: readonly string[]): string {
   return names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : '');
 }

@@ -19,7 +19,7 @@ export interface TallyRule {
   readonly hedgeAfterMs: number | undefined;
 }
 
-export function countOf(amount: GatherAmount, invited: number): number {
+export function amountToCount(amount: GatherAmount, invited: number): number {
   // The tolerance keeps floating-point error from rounding up: 0.07 * 100 is slightly more than 7.
   return typeof amount === 'number' ? Math.ceil(amount * invited * (1 - 1e-12)) : amount.count;
 }

@@ -18,16 +18,16 @@ import { SocketHub } from '../../../runtime/embedded/bus/socket-hub.ts';
 import { threadFlags } from '../../../runtime/embedded/thread-flags.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
 import { type AgentColumns, agentColumns } from './agent-columns.ts';
-import type { HostFigures, HostStart, LocalAnswer, LocalOrder } from './host-thread.ts';
+import type { HostFigures, HostStart, HostThreadMessage, ParentMessage } from './host-thread.ts';
 import type { AnswerBatch } from './answers.ts';
-import { culpritOf, poisonKey, PULSE, type Suspect, suspectIn } from './blame.ts';
-import type { AgentFault, InHand } from './module-calls.ts';
-import { admitAll, identityOf, meshAddress } from './membership.ts';
-import { type Mix, type TrafficRoom, Sink, type Traffic, type Undelivered } from './traffic.ts';
+import { findCulprit, poisonKey, PULSE, type Suspect, readSuspect } from './blame.ts';
+import type { AgentFault, WorkInProgress } from './module-calls.ts';
+import { admitAll, createSocketIdentity, meshAddress } from './membership.ts';
+import { type Mix, type TrafficActor, Sink, type Traffic, type Undelivered } from './traffic.ts';
 import type { ModuleShape, WorkName } from './work.ts';
 
 /** The interval for following clock adjustments and checking for hung threads. */
-const LOOK_MS = 250;
+const CHECK_MS = 250;
 /**
  * A thread is hung after five missed heartbeats. Its agents count as lost after three, and a loop blocked this long rarely
  * recovers.
@@ -38,8 +38,8 @@ const SUSPECT_MS = 2_000;
 /** How long a halted agent's module has to stop before its thread is terminated. It keeps the whole halt under a second. */
 const HALTED_MS = 500;
 /** The backoff for restarting a thread that keeps dying. The first restart is immediate. */
-const AGAIN_MS = 500;
-const AGAIN_MS_MAX = 30_000;
+const RESTART_MS = 500;
+const RESTART_MS_MAX = 30_000;
 /** A thread that ran this long did not fail at start-up, so its backoff is reset. */
 const STEADY_MS = 60_000;
 const ANSWER_MS_MAX = 5_000;
@@ -74,10 +74,10 @@ export interface HostEnded {
 }
 
 type Distributed<T> = T extends unknown ? Omit<T, 'ask'> : never;
-type Answer = Extract<LocalAnswer, { readonly ask: number }>;
+type HostReply = Extract<HostThreadMessage, { readonly ask: number }>;
 
 /** The supervision state of one host, across restarts of its thread. */
-interface Line {
+interface HostState {
   readonly host: number;
   readonly start: Omit<HostStart, 'agents' | 'incarnation' | 'answers' | 'poison'>;
   worker: Worker | null;
@@ -92,7 +92,7 @@ interface Line {
   beats: number;
   beatAt: number;
   again: NodeJS.Timeout | null;
-  readonly waiting: Map<number, (answer: Answer | null) => void>;
+  readonly waiting: Map<number, (answer: HostReply | null) => void>;
   /** The reason if the thread was terminated for a halt, otherwise ''. */
   halted: string;
 }
@@ -104,19 +104,19 @@ export class AgentHosts {
   module: ModuleShape | null = null;
   readonly #poison = new Set<string>();
   readonly #options: AgentHostsOptions;
-  readonly #lines: readonly Line[];
-  readonly #looking: NodeJS.Timeout;
-  #lookedAt = performance.now();
-  #asked = 0;
+  readonly #hosts: readonly HostState[];
+  readonly #checkTimer: NodeJS.Timeout;
+  #checkedAt = performance.now();
+  #requestId = 0;
   /** The receiver of the traffic measurement in progress. */
   #sink: Sink | null = null;
   #isClosing = false;
 
-  private constructor(options: AgentHostsOptions, bus: SocketHub, starts: readonly Line['start'][], settle: () => void) {
+  private constructor(options: AgentHostsOptions, bus: SocketHub, starts: readonly HostState['start'][], settle: () => void) {
     this.#options = options;
     this.bus = bus;
     this.columns = starts[0]!.columns;
-    this.#lines = starts.map((start, host) => ({
+    this.#hosts = starts.map((start, host) => ({
       host,
       start,
       worker: null,
@@ -132,11 +132,11 @@ export class AgentHosts {
       waiting: new Map(),
       halted: '',
     }));
-    this.#looking = setInterval(() => {
+    this.#checkTimer = setInterval(() => {
       settle();
-      this.#lookForHung();
-    }, LOOK_MS);
-    this.#looking.unref();
+      this.#terminateHung();
+    }, CHECK_MS);
+    this.#checkTimer.unref();
   }
 
   /** Resolves when every host is on the bus and its gate thread is running. */
@@ -159,7 +159,7 @@ export class AgentHosts {
     mkdirSync(socketHome(), { recursive: true, mode: 0o700 });
     const path = join(socketHome(), `mesh-${process.pid}-${(opened += 1)}.sock`);
     const bus = new SocketHub({
-      identity: identityOf(members[0]!, crypto),
+      identity: createSocketIdentity(members[0]!, crypto),
       path,
       now: () => clock.now(),
       onUndelivered: ({ type }, { reason, detail }) => all.#undelivered({ type, reason, detail, count: 1 }),
@@ -173,7 +173,7 @@ export class AgentHosts {
     });
     const all = new AgentHosts(options, bus, starts, settle);
     try {
-      await Promise.all(all.#lines.map((line) => all.#start(line)));
+      await Promise.all(all.#hosts.map((state) => all.#start(state)));
       return all;
     } catch (error) {
       await all.close();
@@ -194,7 +194,7 @@ export class AgentHosts {
    */
   halt(agents: Uint32Array): Uint32Array {
     for (const agent of agents) Atomics.store(this.columns.held, agent, 1);
-    for (const { worker } of this.#lines) worker?.postMessage({ do: 'halted' } satisfies LocalOrder);
+    for (const { worker } of this.#hosts) worker?.postMessage({ do: 'halted' } satisfies ParentMessage);
     const busy = agents.filter((agent) => this.goesOn(agent));
     if (busy.length > 0) setTimeout(() => this.#endHalted(), HALTED_MS).unref();
     return busy;
@@ -216,7 +216,7 @@ export class AgentHosts {
 
   /** Passes every answer that has been sent so far to `onAnswers`. */
   flushAnswers(): void {
-    for (const { answers } of this.#lines) {
+    for (const { answers } of this.#hosts) {
       if (answers === null) continue;
       for (let next = receiveMessageOnPort(answers); next !== undefined; next = receiveMessageOnPort(answers))
         this.#options.onAnswers?.(next.message as AnswerBatch);
@@ -228,16 +228,16 @@ export class AgentHosts {
    * earlier.
    */
   get isCommitting(): boolean {
-    return this.#lines.some(({ start }) => Atomics.load(start.pulse, PULSE.committing) !== 0);
+    return this.#hosts.some(({ start }) => Atomics.load(start.pulse, PULSE.committing) !== 0);
   }
 
   /** Injects a failure: the host's thread exits, or blocks its event loop for good. */
   fail(host: number, how: 'exit' | 'hang'): void {
-    this.#lines[host]?.worker?.postMessage({ do: 'fail', how } satisfies LocalOrder);
+    this.#hosts[host]?.worker?.postMessage({ do: 'fail', how } satisfies ParentMessage);
   }
 
   /** Returns the agents' work in progress, longest-running first. */
-  async inHand(max: number): Promise<readonly InHand[]> {
+  async inHand(max: number): Promise<readonly WorkInProgress[]> {
     const answers = await this.#askAll({ do: 'in-hand', max });
     return answers
       .flatMap(({ inHand }) => inHand ?? [])
@@ -249,20 +249,20 @@ export class AgentHosts {
    * Measures throughput. The hosts send `count` single messages from their agents, which are checked here or handled by the given
    * actor. A `perSecond` of 0 means as fast as possible.
    */
-  async traffic(mix: Mix, count: number, perSecond: number, room: TrafficRoom | null): Promise<Traffic> {
-    const hosts = this.#lines.length;
+  async traffic(mix: Mix, count: number, perSecond: number, actor: TrafficActor | null): Promise<Traffic> {
+    const hosts = this.#hosts.length;
     // A fresh address, so that late messages do not count for the next measurement.
-    const to = `${meshAddress(0)}/traffic-${(this.#asked += 1)}`;
+    const to = `${meshAddress(0)}/traffic-${(this.#requestId += 1)}`;
     const withinMs = TRAFFIC_MS_MAX + (perSecond === 0 ? 0 : (1_000 * count) / perSecond);
-    const sink = (this.#sink = new Sink(count, room));
+    const sink = (this.#sink = new Sink(count, actor));
     this.bus.attach(to, (envelope, _pull, received = envelope) => {
       const isTaken = sink.take(received);
       if (!isTaken) setTimeout(() => this.bus.resume(to), FULL_MS);
       return isTaken;
     });
-    for (const { host, worker } of this.#lines) {
+    for (const { host, worker } of this.#hosts) {
       const own = Math.floor(((host + 1) * count) / hosts) - Math.floor((host * count) / hosts);
-      const order: LocalOrder = { do: 'traffic', mix, count: own, perSecond: perSecond / hosts, to, withinMs };
+      const order: ParentMessage = { do: 'traffic', mix, count: own, perSecond: perSecond / hosts, to, withinMs };
       worker?.postMessage(order);
     }
     const late = new AbortController();
@@ -279,12 +279,12 @@ export class AgentHosts {
 
   async close(): Promise<void> {
     this.#isClosing = true;
-    clearInterval(this.#looking);
-    const gone = this.#lines.map(async ({ worker, again }) => {
+    clearInterval(this.#checkTimer);
+    const gone = this.#hosts.map(async ({ worker, again }) => {
       if (again !== null) clearTimeout(again);
       if (worker === null) return;
       const exited = once(worker, 'exit');
-      worker.postMessage({ do: 'close' } satisfies LocalOrder);
+      worker.postMessage({ do: 'close' } satisfies ParentMessage);
       const late = setTimeout(() => void worker.terminate(), ANSWER_MS_MAX); // a hung thread never reads the message
       await exited;
       clearTimeout(late);
@@ -294,15 +294,15 @@ export class AgentHosts {
   }
 
   /** Starts a thread for a host. Resolves when it is on the bus, and rejects if it exits before that. */
-  #start(line: Line): Promise<void> {
-    line.incarnation += 1;
-    line.start.pulse.fill(0);
+  #start(state: HostState): Promise<void> {
+    state.incarnation += 1;
+    state.start.pulse.fill(0);
     const { port1, port2 } = new MessageChannel();
     port1.on('message', (batch: AnswerBatch) => this.#options.onAnswers?.(batch));
     const workerData: HostStart = {
-      ...line.start,
-      agents: this.#options.agentsOn(line.host),
-      incarnation: line.incarnation,
+      ...state.start,
+      agents: this.#options.agentsOn(state.host),
+      incarnation: state.incarnation,
       answers: port2,
       poison: this.#poison,
     };
@@ -312,35 +312,35 @@ export class AgentHosts {
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_MB },
       ...threadFlags(),
     });
-    line.worker = worker;
-    line.answers = port1;
-    line.suspects = [];
-    line.startedAt = performance.now();
-    line.beats = 0;
-    line.halted = '';
-    let said = '';
-    worker.on('error', (error) => (said = error instanceof Error ? error.message : String(error))); // an `exit` event follows
+    state.worker = worker;
+    state.answers = port1;
+    state.suspects = [];
+    state.startedAt = performance.now();
+    state.beats = 0;
+    state.halted = '';
+    let errorText = '';
+    worker.on('error', (error) => (errorText = error instanceof Error ? error.message : String(error))); // an `exit` event follows
     return new Promise((resolve, reject) => {
-      worker.on('message', (answer: LocalAnswer) => {
+      worker.on('message', (answer: HostThreadMessage) => {
         if (typeof answer !== 'object' || answer === null) return; // a module can post to this port too
         if ('ready' in answer) {
           this.module = answer.ready;
-          [line.isUp, line.beatAt] = [true, performance.now()];
+          [state.isUp, state.beatAt] = [true, performance.now()];
           return resolve();
         }
         if ('undelivered' in answer) answer.undelivered.forEach((each) => this.#undelivered(each));
         else if ('fault' in answer) {
           this.#poison.add(poisonKey(answer.fault.agent, answer.fault.textHash));
           this.#options.onFault?.(answer.fault);
-        } else line.waiting.get(answer.ask)?.(answer);
+        } else state.waiting.get(answer.ask)?.(answer);
       });
       worker.once('exit', (code) => {
-        const { isUp, beatAt, incarnation } = line;
-        [line.worker, line.isUp, line.start.pulse[PULSE.committing]] = [null, false, 0];
-        for (const agent of this.#options.agentsOn(line.host)) this.columns.calls[agent] = this.columns.abandoned[agent] = 0;
-        for (const answer of line.waiting.values()) answer(null);
+        const { isUp, beatAt, incarnation } = state;
+        [state.worker, state.isUp, state.start.pulse[PULSE.committing]] = [null, false, 0];
+        for (const agent of this.#options.agentsOn(state.host)) this.columns.calls[agent] = this.columns.abandoned[agent] = 0;
+        for (const answer of state.waiting.values()) answer(null);
         const hung = isUp && performance.now() - beatAt > HUNG_MS;
-        const cause = line.halted || said;
+        const cause = state.halted || errorText;
         const why =
           cause !== ''
             ? cause
@@ -348,7 +348,7 @@ export class AgentHosts {
               ? `its event loop was blocked for ${HUNG_MS / 1_000} s`
               : `its thread exited with code ${code}`;
         if (!isUp) reject(new Error(why));
-        if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(line, why, hung && said === '');
+        if (!this.#isClosing && (isUp || incarnation > 1)) this.#ended(state, why, hung && errorText === '');
       });
     });
   }
@@ -358,48 +358,48 @@ export class AgentHosts {
     this.#sink?.refuse(undelivered);
   }
 
-  #ended(line: Line, why: string, wasBlocked: boolean): void {
-    const found = wasBlocked ? culpritOf(line.suspects) : suspectIn(line.start.pulse);
-    const culprit = line.halted === '' ? found : null; // a halt is not the agent's fault
+  #ended(state: HostState, why: string, wasBlocked: boolean): void {
+    const found = wasBlocked ? findCulprit(state.suspects) : readSuspect(state.start.pulse);
+    const culprit = state.halted === '' ? found : null; // a halt is not the agent's fault
     if (culprit !== null) this.#poison.add(poisonKey(culprit.agent, culprit.textHash));
-    line.deaths = performance.now() - line.startedAt > STEADY_MS ? 1 : line.deaths + 1;
-    this.#options.onEnded({ host: line.host, why, agent: culprit?.agent ?? null });
-    const wait = line.deaths === 1 ? 0 : backoffMs(line.deaths - 2, AGAIN_MS, AGAIN_MS_MAX);
-    line.again = setTimeout(() => {
-      line.again = null;
-      this.#start(line).catch(() => {}); // the exit handler has already reported it
+    state.deaths = performance.now() - state.startedAt > STEADY_MS ? 1 : state.deaths + 1;
+    this.#options.onEnded({ host: state.host, why, agent: culprit?.agent ?? null });
+    const wait = state.deaths === 1 ? 0 : backoffMs(state.deaths - 2, RESTART_MS, RESTART_MS_MAX);
+    state.again = setTimeout(() => {
+      state.again = null;
+      this.#start(state).catch(() => {}); // the exit handler has already reported it
     }, wait);
   }
 
   #endHalted(): void {
-    for (const line of this.#lines) {
-      const agent = this.#options.agentsOn(line.host).find((each) => this.columns.held[each] !== 0 && this.goesOn(each));
+    for (const state of this.#hosts) {
+      const agent = this.#options.agentsOn(state.host).find((each) => this.columns.held[each] !== 0 && this.goesOn(each));
       if (agent === undefined) continue;
-      line.halted = `terminated by a halt: the module of agent/${agent} did not stop`;
-      void line.worker?.terminate();
+      state.halted = `terminated by a halt: the module of agent/${agent} did not stop`;
+      void state.worker?.terminate();
     }
   }
 
   /** Terminates threads whose event loop is blocked. If this check itself runs late, that delay is not counted against them. */
-  #lookForHung(): void {
+  #terminateHung(): void {
     const now = performance.now();
-    const late = Math.max(0, now - this.#lookedAt - 2 * LOOK_MS);
-    this.#lookedAt = now;
-    for (const line of this.#lines) {
-      const beats = Atomics.load(line.start.pulse, PULSE.beats);
-      if (beats !== line.beats) [line.beats, line.beatAt, line.suspects] = [beats, now, []];
-      else line.beatAt += late;
-      if (line.isUp && now - line.beatAt > SUSPECT_MS) line.suspects.push(suspectIn(line.start.pulse));
-      if (line.isUp && now - line.beatAt > HUNG_MS) void line.worker?.terminate();
+    const late = Math.max(0, now - this.#checkedAt - 2 * CHECK_MS);
+    this.#checkedAt = now;
+    for (const state of this.#hosts) {
+      const beats = Atomics.load(state.start.pulse, PULSE.beats);
+      if (beats !== state.beats) [state.beats, state.beatAt, state.suspects] = [beats, now, []];
+      else state.beatAt += late;
+      if (state.isUp && now - state.beatAt > SUSPECT_MS) state.suspects.push(readSuspect(state.start.pulse));
+      if (state.isUp && now - state.beatAt > HUNG_MS) void state.worker?.terminate();
     }
   }
 
   /** Sends a query to every host. Hosts that are hung or down are missing from the result. */
-  async #askAll(order: Distributed<Extract<LocalOrder, { readonly ask: number }>>): Promise<readonly Answer[]> {
-    const asked = this.#lines.flatMap(({ worker, waiting }) => {
+  async #askAll(order: Distributed<Extract<ParentMessage, { readonly ask: number }>>): Promise<readonly HostReply[]> {
+    const asked = this.#hosts.flatMap(({ worker, waiting }) => {
       if (worker === null) return [];
-      const ask = (this.#asked += 1);
-      const answered = new Promise<Answer | null>((resolve) => {
+      const ask = (this.#requestId += 1);
+      const answered = new Promise<HostReply | null>((resolve) => {
         const timer = setTimeout(() => waiting.get(ask)?.(null), ANSWER_MS_MAX);
         waiting.set(ask, (answer) => {
           clearTimeout(timer);

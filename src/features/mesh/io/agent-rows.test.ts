@@ -4,14 +4,14 @@ import { agentColumns } from './agent-columns.ts';
 import { AgentRows, type RowsOptions } from './agent-rows.ts';
 import { Deliveries } from './deliveries.ts';
 import { ModuleCalls } from './module-calls.ts';
-import type { Said } from './reports.ts';
+import type { HostReport } from './reports.ts';
 import { contextText, nextContext } from './context.ts';
 import { commitParked, type GateOrder } from './gate.ts';
 import type { AgentCall, Work } from './work.ts';
 
 let now = 0;
 let calls: ModuleCalls;
-let said: Said[] = [];
+let said: HostReport[] = [];
 let soon: (() => void)[] = [];
 let later: { readonly at: number; readonly turn: () => void }[] = [];
 let armed = new Map<number, GateOrder>();

@@ -13,12 +13,12 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import { TimingWheel } from '../../../core/structures/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { type AnswerBatch, digestOf, type Refusal, refusalOf } from './answers.ts';
-import { buildsOn, contextText, divergenceOf, type Heard, heardIn, isProbe, textOf } from './context.ts';
+import { type AnswerBatch, answerDigest, type Refusal, errorToConflict } from './answers.ts';
+import { buildsOn, contextText, divergenceConflict, type DecodedBroadcast, decodeBroadcast, isProbe, payloadText } from './context.ts';
 import type { Deliveries } from './deliveries.ts';
 import { commitParked, COMMITTED, type GateOrder, PARKED } from './gate.ts';
-import { Cancelled, type InHand, type ModuleCalls } from './module-calls.ts';
-import { agentsOf, conflictReports, REPORTED_AT_ONCE, type Said, TICK_MS } from './reports.ts';
+import { Cancelled, type WorkInProgress, type ModuleCalls } from './module-calls.ts';
+import { decodeRuns, conflictReports, REPORTED_AT_ONCE, type HostReport, TICK_MS } from './reports.ts';
 import type { Work } from './work.ts';
 
 const SLICE_MS = 1;
@@ -37,15 +37,15 @@ const TABLE_ROWS_MIN = 1_024;
 const WAITING = 0;
 const AT_WORK = 3;
 /** The agent reported a conflict and will not commit. */
-const REPORTED = 4;
+const CONFLICT_REPORTED = 4;
 /** Another agent commits for this slot. */
 const STANDS_DOWN = 5;
 /** The agent has committed, and that has been reported. */
-const TOLD = 6;
+const COMMIT_REPORTED = 6;
 /** The agent was halted or restarted in the meantime. */
 const STOPPED = 7;
 /** The number of finished tables kept, so that their reports can be resent. */
-const OVER_MAX = 8;
+const FINISHED_MAX = 8;
 /** The clock error bound of a host. All threads of a machine read one clock, so it only covers the time to pass on a reading. */
 export const BOUND_US = 50;
 
@@ -62,7 +62,7 @@ export interface RowsOptions {
   readonly committing: Int32Array;
   /** Returns host time in fractional milliseconds. */
   readonly now: () => number;
-  readonly say: (said: Said) => void;
+  readonly say: (message: HostReport) => void;
   readonly gate: { arm(order: GateOrder): void; disarm(id: number): void };
   /** Schedules `turn` to run soon, once per call. */
   readonly soon: (turn: () => void) => void;
@@ -81,7 +81,7 @@ interface Table {
   readonly verb: string;
   readonly payload: unknown;
   /** For a broadcast to all agents, its texts and the contexts before and after. Otherwise null. */
-  readonly told: Heard | null;
+  readonly told: DecodedBroadcast | null;
   readonly weight: number;
   readonly windowMs: number;
   /** True if the operation has no T, so that an agent commits as soon as it is ready. */
@@ -128,14 +128,14 @@ export class AgentRows {
   readonly depth: Uint16Array;
   readonly #options: RowsOptions;
   readonly #tables = new Map<number, Table>();
-  readonly #over: Table[] = [];
+  readonly #finished: Table[] = [];
   readonly #queue: Table[] = [];
   readonly #timers: TimingWheel;
   readonly #jobTable: (Table | null)[] = [];
   readonly #jobRow = new Uint32Array(JOBS_MAX);
   readonly #jobSince = new Float64Array(JOBS_MAX);
   readonly #free: number[] = [];
-  readonly #unsaid = new Set<Table>();
+  readonly #unreported = new Set<Table>();
   #jobs = 0;
   #ids = 0;
   #isTurning = false;
@@ -149,7 +149,7 @@ export class AgentRows {
     ({ alive: this.alive, held: this.held, context: this.context, done: this.done, depth: this.depth } = options.columns);
     // The previous thread's work in progress and its module's memory ended with it.
     for (const agent of options.agents) this.depth[agent] = 0;
-    if (options.module !== null) this.#beginAnew(options.agents);
+    if (options.module !== null) this.#resetContexts(options.agents);
   }
 
   /** Replaces this host's set of agents, and starts the new ones. */
@@ -157,15 +157,15 @@ export class AgentRows {
     const known = new Set(this.agents);
     const fresh = agents.filter((agent) => !known.has(agent));
     for (const agent of fresh) this.alive[agent] = 1;
-    if (this.#options.module !== null) this.#beginAnew(fresh);
+    if (this.#options.module !== null) this.#resetContexts(fresh);
     this.agents = agents;
   }
 
   /** Resets these agents to an empty context, as if they had received no broadcast. */
-  #beginAnew(agents: Iterable<number>): void {
+  #resetContexts(agents: Iterable<number>): void {
     for (const agent of agents) {
       this.context[agent] = 0;
-      this.#options.module?.deliveries.given.forget(agent);
+      this.#options.module?.deliveries.tracker.forget(agent);
     }
   }
 
@@ -173,37 +173,37 @@ export class AgentRows {
    * Queues agents to prepare. Returns false if the host has too many operations; the agents then stay silent, and standbys take
    * over.
    */
-  prepare(said: mesh.Prepare, to: string, heardAt: number): boolean {
-    const agents = agentsOf(said.runs);
-    const table = this.#tableFor(said, to, agents.length);
+  prepare(message: mesh.Prepare, to: string, heardAt: number): boolean {
+    const agents = decodeRuns(message.runs);
+    const table = this.#tableFor(message, to, agents.length);
     if (table === null) return false;
-    const forwardUs = Math.round((heardAt - said.sent) * 1_000);
+    const forwardUs = Math.round((heardAt - message.sent) * 1_000);
     const from = table.size;
     table.agent.set(agents, from);
-    table.owner.set(said.stands_for ?? agents, from);
+    table.owner.set(message.stands_for ?? agents, from);
     table.heardAt.fill(heardAt, from, from + agents.length);
     table.forwardUs.fill(forwardUs, from, from + agents.length);
     table.size += agents.length;
     table.rows = null;
     for (const agent of agents) this.depth[agent]! += 1;
     if (!this.#queue.includes(table)) this.#queue.push(table);
-    this.#turnSoon();
+    this.#scheduleSlice();
     return true;
   }
 
-  retime(said: mesh.Retime): void {
+  retime(message: mesh.Retime): void {
     for (const table of this.#tables.values()) {
-      if (table.operation !== said.operation || table.isOver) continue;
-      if (said.action === 'SLIDE') {
-        if (said.epoch <= table.epoch || table.hasFired) continue;
-        table.epoch = said.epoch;
-        table.target = said.target;
+      if (table.operation !== message.operation || table.isOver) continue;
+      if (message.action === 'SLIDE') {
+        if (message.epoch <= table.epoch || table.hasFired) continue;
+        table.epoch = message.epoch;
+        table.target = message.target;
         this.#arm(table);
-      } else if (said.action === 'ABORT') this.#end(table);
-      else if (said.action === 'STAND_DOWN') this.#standDown(table, said);
+      } else if (message.action === 'ABORT') this.#end(table);
+      else if (message.action === 'STAND_DOWN') this.#standDown(table, message);
     }
-    if (said.action === 'ABORT')
-      this.#options.module?.calls.cancel(({ operation }) => operation === said.operation, 'the operation has ended');
+    if (message.action === 'ABORT')
+      this.#options.module?.calls.cancel(({ operation }) => operation === message.operation, 'the operation has ended');
   }
 
   /** Called when the gate has committed a table's parked rows. */
@@ -217,8 +217,8 @@ export class AgentRows {
       if (table.state[row] === COMMITTED && this.alive[table.agent[row]!] === 1) committed.push(row);
       else if (table.state[row] === PARKED) table.late.push(row); // it became ready just after the gate had passed
     }
-    this.#sayReady(table); // a prepare must be reported before its commit
-    this.#sayCommitted(table, committed);
+    this.#reportPrepared(table); // a prepare must be reported before its commit
+    this.#completeCommits(table, committed);
     this.#endIfDone(table);
   }
 
@@ -228,18 +228,18 @@ export class AgentRows {
    */
   restore({ agents, reload = false }: mesh.Restore): ReadonlySet<number> {
     // After a thread restart the agents are already alive, and need no reset.
-    const gone = new Set(agents.filter((agent) => reload || this.alive[agent] === 0));
-    this.drop((agent) => gone.has(agent));
-    for (const agent of gone) this.alive[agent] = 1;
-    this.#beginAnew(gone);
-    return gone;
+    const restarted = new Set(agents.filter((agent) => reload || this.alive[agent] === 0));
+    this.drop((agent) => restarted.has(agent));
+    for (const agent of restarted) this.alive[agent] = 1;
+    this.#resetContexts(restarted);
+    return restarted;
   }
 
   /** Discards the work in progress of the matching agents. */
-  drop(isMeant: (agent: number) => boolean): void {
+  drop(isTarget: (agent: number) => boolean): void {
     for (const table of this.#tables.values())
       for (let row = 0; row < table.size; row++) {
-        if (!isMeant(table.agent[row]!)) continue;
+        if (!isTarget(table.agent[row]!)) continue;
         // Compare-and-swap, so that a commit that the gate is making right now is not undone.
         for (const from of [WAITING, AT_WORK, PARKED]) Atomics.compareExchange(table.state, row, from, STOPPED);
       }
@@ -252,7 +252,7 @@ export class AgentRows {
   }
 
   /** Returns the work in progress, longest-running first. */
-  inHand(max: number): readonly InHand[] {
+  inHand(max: number): readonly WorkInProgress[] {
     if (this.#options.module !== null) return this.#options.module.calls.inHand(max);
     const now = this.#options.now();
     const jobs: number[] = [];
@@ -263,44 +263,44 @@ export class AgentRows {
       return {
         agent: agent[this.#jobRow[job]!]!,
         operation,
-        text: textOf(payload),
+        text: payloadText(payload),
         waitingOn: 'its own work',
         sinceMs: now - this.#jobSince[job]!,
       };
     });
   }
 
-  #tableFor(said: mesh.Prepare, to: string, rows: number): Table | null {
-    const { operation, verb, payload, weight, epoch, target } = said;
-    const isImmediate = said.timing === 'at-once';
-    let room = Math.max(TABLE_ROWS_MIN, Math.ceil(1.5 * rows)); // spare rows for later agents and for standbys
+  #tableFor(message: mesh.Prepare, to: string, rows: number): Table | null {
+    const { operation, verb, payload, weight, epoch, target } = message;
+    const isImmediate = message.timing === 'at-once';
+    let capacity = Math.max(TABLE_ROWS_MIN, Math.ceil(1.5 * rows)); // spare rows for later agents and for standbys
     for (const table of this.#tables.values()) {
       if (table.operation !== operation || table.isOver) continue;
       if (table.size + rows <= table.agent.length) return table;
-      room = Math.max(room, 2 * table.agent.length); // grow geometrically, because each table costs the gate a timer
+      capacity = Math.max(capacity, 2 * table.agent.length); // grow geometrically, because each table costs the gate a timer
     }
     if (this.#tables.size >= TABLES_MAX) return null;
     // One buffer holds all shared columns. The one-byte states come last, because the others need four-byte alignment.
-    const shared = new SharedArrayBuffer(room * 9);
+    const shared = new SharedArrayBuffer(capacity * 9);
     const table: Table = {
       id: (this.#ids += 1),
       operation,
       verb,
       payload,
-      told: verb === 'sync' ? heardIn(payload) : null,
+      told: verb === 'sync' ? decodeBroadcast(payload) : null,
       weight,
-      windowMs: said.window_ms,
+      windowMs: message.window_ms,
       isImmediate,
       isCalling: this.#options.module !== null && !isProbe(payload),
       to,
       epoch,
       target,
-      agent: new Uint32Array(shared, 0, room),
-      owner: new Uint32Array(room),
-      heardAt: new Float64Array(room),
-      forwardUs: new Int32Array(room),
-      offUs: new Int32Array(shared, room * 4, room),
-      state: new Uint8Array(shared, room * 8),
+      agent: new Uint32Array(shared, 0, capacity),
+      owner: new Uint32Array(capacity),
+      heardAt: new Float64Array(capacity),
+      forwardUs: new Int32Array(capacity),
+      offUs: new Int32Array(shared, capacity * 4, capacity),
+      state: new Uint8Array(shared, capacity * 8),
       size: 0,
       next: 0,
       open: 0,
@@ -319,13 +319,13 @@ export class AgentRows {
     const { id, target, agent, state, offUs } = table;
     const { gate, later, machineAhead, now } = this.#options;
     gate.arm({ id, at: target + machineAhead(), agent, state, offUs });
-    later(() => this.#commitFor(table), Math.max(0, target + GATE_LATE_MS - now()));
+    later(() => this.#commitIfGateIsLate(table), Math.max(0, target + GATE_LATE_MS - now()));
   }
 
   /**
    * Commits the parked rows on this thread if the gate is late. A machine with shared cores may stall the gate's core for 100 ms.
    */
-  #commitFor(table: Table): void {
+  #commitIfGateIsLate(table: Table): void {
     const { committing, now } = this.#options;
     if (table.hasFired || table.isOver || now() < table.target) return;
     Atomics.add(committing, 0, 1);
@@ -334,33 +334,33 @@ export class AgentRows {
     Atomics.sub(committing, 0, 1);
   }
 
-  #turnSoon(): void {
+  #scheduleSlice(): void {
     if (this.#isTurning) return;
     this.#isTurning = true;
     this.#options.soon(() => {
       this.#isTurning = false;
-      this.#turnNow();
+      this.#runSlice();
     });
   }
 
   /** Runs one slice: first the timers that are due, then agents that have not started. */
-  #turnNow(): void {
+  #runSlice(): void {
     const { now } = this.#options;
     const until = now() + SLICE_MS;
     this.#timers.advance(now(), (job) => this.#finish(job, null, null));
-    let hasPlace = true;
-    while (hasPlace && this.#queue.length > 0 && now() < until) {
+    let hasFreeSlot = true;
+    while (hasFreeSlot && this.#queue.length > 0 && now() < until) {
       const table = this.#queue[0]!;
       const atOnce = table.isCalling ? 1 : AT_ONCE;
-      for (let i = 0; hasPlace && i < atOnce && table.next < table.size && !table.isOver; i++) {
-        hasPlace = this.#begin(table, table.next);
-        if (hasPlace) table.next += 1;
+      for (let i = 0; hasFreeSlot && i < atOnce && table.next < table.size && !table.isOver; i++) {
+        hasFreeSlot = this.#begin(table, table.next);
+        if (hasFreeSlot) table.next += 1;
       }
       if (table.next < table.size && !table.isOver) continue;
       this.#queue.shift();
-      this.#tickSoon(table);
+      this.#scheduleReport(table);
     }
-    if (hasPlace && this.#queue.length > 0) this.#turnSoon(); // without a free job slot, the next finished job resumes the queue
+    if (hasFreeSlot && this.#queue.length > 0) this.#scheduleSlice(); // without a free job slot, the next finished job resumes the queue
     this.#wake();
   }
 
@@ -368,7 +368,7 @@ export class AgentRows {
   #begin(table: Table, row: number): boolean {
     const agent = table.agent[row]!;
     // A broadcast is delivered however late; other work is not started after its time limit.
-    if (table.isCalling && table.told === null && this.#options.now() >= deadlineOf(table)) table.state[row] = STOPPED;
+    if (table.isCalling && table.told === null && this.#options.now() >= callDeadline(table)) table.state[row] = STOPPED;
     if (this.#isOut(table, row)) {
       this.depth[agent]! -= 1;
       return true;
@@ -377,7 +377,7 @@ export class AgentRows {
     if (table.told !== null && !buildsOn(table.told, this.context[agent]!)) {
       // An agent that already has this broadcast is ready, since it is a duplicate. Any other context is a conflict.
       const isKnown = this.context[agent] === table.told.after;
-      this.#ready(table, row, 0, 0, '', isKnown ? null : divergenceOf(table.told, this.context[agent]!));
+      this.#ready(table, row, 0, 0, '', isKnown ? null : divergenceConflict(table.told, this.context[agent]!));
       return true;
     }
     const takes = work.ms(agent, table.weight);
@@ -401,9 +401,9 @@ export class AgentRows {
     const { module, say } = this.#options;
     const { operation, verb, payload, told, to } = table;
     const agent = table.agent[row]!;
-    const over = (answer: string, conflict: Refusal | null): void => {
+    const finish = (answer: string, conflict: Refusal | null): void => {
       this.#finish(job, answer, conflict);
-      this.#turnSoon();
+      this.#scheduleSlice();
     };
     module!.deliveries
       .deliver({
@@ -414,16 +414,16 @@ export class AgentRows {
         told,
         context: this.context[agent]!,
         at: table.isImmediate ? null : table.target,
-        deadline: () => deadlineOf(table),
+        deadline: () => callDeadline(table),
         isStopped: () => (table.isOver && told?.isAgain === true) || this.#isOut(table, row),
         onSkipped: (error, text, context) =>
-          conflictReports(operation, to, [{ agent, context, ...refusalOf(error, text) }]).forEach(say),
+          conflictReports(operation, to, [{ agent, context, ...errorToConflict(error, text) }]).forEach(say),
       })
       .then(
-        (answer) => over(answer, null),
+        (answer) => finish(answer, null),
         (error: unknown) => {
           if (error instanceof Cancelled) table.state[row] = STOPPED;
-          over('', refusalOf(error, textOf(payload)));
+          finish('', errorToConflict(error, payloadText(payload)));
         },
       );
   }
@@ -438,23 +438,23 @@ export class AgentRows {
     const agent = table.agent[row]!;
     if (table.isOver || this.#isOut(table, row)) {
       this.depth[agent] = Math.max(0, this.depth[agent]! - 1);
-      return this.#tickSoon(table); // it may have been the table's last open row
+      return this.#scheduleReport(table); // it may have been the table's last open row
     }
     const wait = Math.max(0, Math.round((since - table.heardAt[row]!) * 1_000));
     const service = Math.max(0, Math.round((this.#options.now() - since) * 1_000));
     this.#ready(table, row, wait, service, answer ?? this.#answer(table, agent), conflict);
-    this.#tickSoon(table);
+    this.#scheduleReport(table);
   }
 
   #ready(table: Table, row: number, waitUs: number, serviceUs: number, answer: string, conflict: Refusal | null): void {
     this.depth[table.agent[row]!]! -= 1;
     table.ready.push({ row, waitUs, serviceUs, answer, conflict });
-    if (conflict !== null) table.state[row] = REPORTED;
+    if (conflict !== null) table.state[row] = CONFLICT_REPORTED;
     else if (table.state[row] !== STANDS_DOWN) {
       table.state[row] = PARKED;
       if (table.hasFired) table.late.push(row);
     }
-    if (table.ready.length >= REPORTED_AT_ONCE) this.#sayReady(table);
+    if (table.ready.length >= REPORTED_AT_ONCE) this.#reportPrepared(table);
   }
 
   /** A synthetic agent answers a question with its context hash. */
@@ -462,22 +462,22 @@ export class AgentRows {
     return verb === 'observe' && !isProbe(payload) ? contextText(this.context[agent]!) : '';
   }
 
-  #tickSoon(table: Table): void {
-    this.#unsaid.add(table);
+  #scheduleReport(table: Table): void {
+    this.#unreported.add(table);
     if (this.#isTicking) return;
     this.#isTicking = true;
     this.#options.later(() => {
       this.#isTicking = false;
-      const unsaid = [...this.#unsaid];
-      this.#unsaid.clear();
-      for (const each of unsaid) {
-        this.#sayReady(each);
+      const unreported = [...this.#unreported];
+      this.#unreported.clear();
+      for (const each of unreported) {
+        this.#reportPrepared(each);
         this.#endIfDone(each);
       }
     }, TICK_MS);
   }
 
-  #sayReady(table: Table): void {
+  #reportPrepared(table: Table): void {
     if (table.isOver) return;
     const { operation, epoch, to } = table;
     for (let from = 0; from < table.ready.length; from += REPORTED_AT_ONCE) {
@@ -487,17 +487,17 @@ export class AgentRows {
       const data: mesh.Prepared = {
         operation,
         epoch,
-        ...placesOf(table, rows),
+        ...slotFields(table, rows),
         forward_us: rows.map((row) => table.forwardUs[row]!),
         bound_us: 0, // no clock error beyond the host's own
         wait_us: part.map(({ waitUs }) => waitUs),
         service_us: part.map(({ serviceUs }) => serviceUs),
         ...(conflicts.length === 0 ? {} : { conflicts }),
-        ...(part.some(({ answer }) => answer !== '') ? { answers: part.map(({ answer }) => digestOf(answer)) } : {}),
+        ...(part.some(({ answer }) => answer !== '') ? { answers: part.map(({ answer }) => answerDigest(answer)) } : {}),
       };
       const answered = table.isCalling ? part.filter(({ answer }) => answer !== '') : [];
       if (answered.length > 0) {
-        const { agents, stands_for: owners } = placesOf(
+        const { agents, stands_for: owners } = slotFields(
           table,
           answered.map(({ row }) => row),
         );
@@ -518,26 +518,26 @@ export class AgentRows {
     // The gate's thread may be committing the same rows.
     const late = table.late
       .splice(0)
-      .filter((row) => !this.#isOut(table, row) && Atomics.compareExchange(table.state, row, PARKED, TOLD) === PARKED);
+      .filter((row) => !this.#isOut(table, row) && Atomics.compareExchange(table.state, row, PARKED, COMMIT_REPORTED) === PARKED);
     for (const row of late) table.offUs[row] = Math.round((now() - table.target) * 1_000);
-    this.#sayCommitted(table, late);
+    this.#completeCommits(table, late);
     Atomics.sub(committing, 0, 1);
   }
 
-  #sayCommitted(table: Table, committed: readonly number[]): void {
+  #completeCommits(table: Table, committed: readonly number[]): void {
     for (const row of committed) {
-      table.state[row] = TOLD;
+      table.state[row] = COMMIT_REPORTED;
       this.done[table.agent[row]!]! += 1;
-      this.#learn(table, row);
+      this.#advanceContext(table, row);
     }
-    this.#tellCommitted(table, committed); // last, so that the state is up to date when the report arrives
+    this.#reportCommitted(table, committed); // last, so that the state is up to date when the report arrives
   }
 
-  #tellCommitted(table: Table, committed: readonly number[]): void {
+  #reportCommitted(table: Table, committed: readonly number[]): void {
     const { operation, epoch, to } = table;
     for (let from = 0; from < committed.length; from += REPORTED_AT_ONCE) {
       const rows = committed.slice(from, from + REPORTED_AT_ONCE);
-      const data: mesh.Committed = { operation, epoch, ...placesOf(table, rows), off_us: rows.map((row) => table.offUs[row]!) };
+      const data: mesh.Committed = { operation, epoch, ...slotFields(table, rows), off_us: rows.map((row) => table.offUs[row]!) };
       this.#options.say({ contract: mesh.CommittedEvent, to, data });
     }
   }
@@ -547,27 +547,27 @@ export class AgentRows {
    */
   recount({ operation, owners }: mesh.Recount, to: string): void {
     const [asked, idle] = [new Set(owners), new Set(owners)];
-    for (const table of [...this.#tables.values(), ...this.#over]) {
+    for (const table of [...this.#tables.values(), ...this.#finished]) {
       if (table.operation !== operation) continue;
       const rows: number[] = [];
       for (let row = 0; row < table.size; row++) {
         const owner = table.owner[row]!;
         if (!asked.has(owner)) continue;
-        if (table.state[row] === TOLD) rows.push(row);
-        if (table.state[row] === TOLD || (!table.isOver && !this.#isOut(table, row))) idle.delete(owner);
+        if (table.state[row] === COMMIT_REPORTED) rows.push(row);
+        if (table.state[row] === COMMIT_REPORTED || (!table.isOver && !this.#isOut(table, row))) idle.delete(owner);
       }
-      this.#tellCommitted(table, rows);
+      this.#reportCommitted(table, rows);
     }
     if (idle.size === 0) return;
     const data: mesh.Committed = { operation, epoch: 0, agents: [], off_us: [], nothing: [...idle] };
     this.#options.say({ contract: mesh.CommittedEvent, to, data });
   }
 
-  #learn({ told, agent: agents }: Table, row: number): void {
+  #advanceContext({ told, agent: agents }: Table, row: number): void {
     const agent = agents[row]!;
     if (told === null || !buildsOn(told, this.context[agent]!)) return;
     this.context[agent] = told.after;
-    this.#options.module?.deliveries.given.committed(agent);
+    this.#options.module?.deliveries.tracker.committed(agent);
   }
 
   #standDown(table: Table, { agents = [], stands_for: owners = [] }: mesh.Retime): void {
@@ -577,7 +577,7 @@ export class AgentRows {
     }
     for (const [i, agent] of agents.entries()) {
       const row = table.rows.get((owners[i] ?? agent) * 2 ** 20 + agent);
-      if (row === undefined || [COMMITTED, REPORTED, TOLD].includes(table.state[row]!)) continue;
+      if (row === undefined || [COMMITTED, CONFLICT_REPORTED, COMMIT_REPORTED].includes(table.state[row]!)) continue;
       table.state[row] = STANDS_DOWN;
     }
   }
@@ -590,9 +590,9 @@ export class AgentRows {
   #end(table: Table): void {
     table.isOver = true;
     this.#tables.delete(table.id);
-    this.#over.push(table);
-    if (this.#over.length > OVER_MAX) this.#over.shift();
-    this.#unsaid.delete(table);
+    this.#finished.push(table);
+    if (this.#finished.length > FINISHED_MAX) this.#finished.shift();
+    this.#unreported.delete(table);
     if (!table.isImmediate) this.#options.gate.disarm(table.id);
     for (; table.next < table.size; table.next++) this.depth[table.agent[table.next]!]! -= 1;
   }
@@ -606,18 +606,18 @@ export class AgentRows {
     this.#options.later(
       () => {
         this.#wakeAt = Infinity;
-        this.#turnSoon();
+        this.#scheduleSlice();
       },
       Math.max(0, next - now),
     );
   }
 }
 
-function deadlineOf({ target, windowMs, isImmediate }: Table): number {
+function callDeadline({ target, windowMs, isImmediate }: Table): number {
   return target + windowMs + (isImmediate ? 0 : OVERTIME_MS);
 }
 
-function placesOf({ agent, owner }: Table, rows: readonly number[]): Pick<mesh.Prepared, 'agents' | 'stands_for'> {
+function slotFields({ agent, owner }: Table, rows: readonly number[]): Pick<mesh.Prepared, 'agents' | 'stands_for'> {
   const agents = rows.map((row) => agent[row]!);
   return rows.every((row) => agent[row] === owner[row]) ? { agents } : { agents, stands_for: rows.map((row) => owner[row]!) };
 }

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ANSWER_BYTES_MAX, digestOf, encodeAnswer, excerptOf } from './answers.ts';
+import { ANSWER_BYTES_MAX, answerDigest, encodeAnswer, excerpt } from './answers.ts';
 
 test.for([
   [undefined, ''],
@@ -17,7 +17,7 @@ test('the size limit counts bytes, and names itself', () => {
 test('shortened texts never end in half a character, and digests differ if the answers do', () => {
   for (const length of [179, 199, 998, 999]) {
     const [a, b] = ['a', 'b'].map((end) => `${'x'.repeat(length)}😀${'y'.repeat(50)}${end}`);
-    expect([digestOf(a).isWellFormed(), digestOf(a).length <= 200, excerptOf(a).isWellFormed()]).toEqual([true, true, true]);
-    expect(digestOf(a)).not.toBe(digestOf(b));
+    expect([answerDigest(a).isWellFormed(), answerDigest(a).length <= 200, excerpt(a).isWellFormed()]).toEqual([true, true, true]);
+    expect(answerDigest(a)).not.toBe(answerDigest(b));
   }
 });

@@ -1,7 +1,7 @@
 /** Converts what a user's mesh module returned or threw into text that can be reported to the coordinator. */
 import { hash } from 'node:crypto';
 import { mesh } from '../../../core/contracts/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 
 export const ANSWER_BYTES_MAX: number = 1024 * 1024;
 const EXCERPT_MAX = 1_000;
@@ -24,7 +24,7 @@ export function encodeAnswer(value: unknown): string {
   try {
     answer = serialize(value);
   } catch (error) {
-    throw new Error(`the call returned, but its answer is not a JSON value: ${messageOf(error)}`, { cause: error });
+    throw new Error(`the call returned, but its answer is not a JSON value: ${errorMessage(error)}`, { cause: error });
   }
   const bytes = Buffer.byteLength(answer);
   if (bytes <= ANSWER_BYTES_MAX) return answer;
@@ -40,15 +40,15 @@ function serialize(value: unknown): string {
 }
 
 /** Returns the answer, or a prefix and a hash if it does not fit into a report. Equal answers give equal results. */
-export function digestOf(answer: string): string {
+export function answerDigest(answer: string): string {
   if (answer.length <= mesh.ANSWER_MAX && answer.isWellFormed()) return answer;
   return `${answer.slice(0, mesh.ANSWER_MAX - 20).toWellFormed()}… ${hash('sha256', answer).slice(0, 16)}`;
 }
 
-export function refusalOf(error: unknown, text: string): Refusal {
-  return { type: 'DATA_CONTRADICTION', extent: 1, expected: excerptOf(text), received: excerptOf(messageOf(error)) };
+export function errorToConflict(error: unknown, text: string): Refusal {
+  return { type: 'DATA_CONTRADICTION', extent: 1, expected: excerpt(text), received: excerpt(errorMessage(error)) };
 }
 
-export function excerptOf(text: string): string {
+export function excerpt(text: string): string {
   return (text.length > EXCERPT_MAX ? `${text.slice(0, EXCERPT_MAX - 1)}…` : text).toWellFormed();
 }

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { culpritOf } from './blame.ts';
+import { findCulprit } from './blame.ts';
 
-const blamed = (...agents) => culpritOf(agents.map((agent) => (agent === null ? null : { agent, textHash: 0 })))?.agent;
+const blamed = (...agents) => findCulprit(agents.map((agent) => (agent === null ? null : { agent, textHash: 0 })))?.agent;
 
 test('a blocked thread is blamed on an agent only if that agent keeps running', () => {
   expect(blamed(1, 2, 0, 0, 0, 0)).toBe(0);

@@ -21,7 +21,7 @@ export interface Suspect {
   readonly textHash: number;
 }
 
-export function suspectIn(pulse: Int32Array): Suspect | null {
+export function readSuspect(pulse: Int32Array): Suspect | null {
   const agent = Atomics.load(pulse, PULSE.agent) - 1;
   return agent < 0 ? null : { agent, textHash: Atomics.load(pulse, PULSE.textHash) >>> 0 };
 }
@@ -30,7 +30,7 @@ export function suspectIn(pulse: Int32Array): Suspect | null {
  * Returns the most frequent agent in the samples of a blocked thread, if it has at least a quarter of them. Returns null if many
  * agents are each a little slow.
  */
-export function culpritOf(samples: readonly (Suspect | null)[]): Suspect | null {
+export function findCulprit(samples: readonly (Suspect | null)[]): Suspect | null {
   const byAgent = Map.groupBy(samples, (sample) => sample?.agent).values();
   const [most = []] = [...byAgent].toSorted((a, b) => b.length - a.length);
   return 4 * most.length >= samples.length ? (most.at(-1) ?? null) : null;

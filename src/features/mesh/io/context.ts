@@ -8,13 +8,13 @@ import type { Refusal } from './answers.ts';
 /**
  * The payload of a new broadcast: its text and the context that it builds on. An agent with another context reports a conflict.
  */
-export interface ToldFirst {
+export interface BroadcastPayload {
   readonly text: string;
   readonly context: number;
 }
 
 /** The payload that replays missed broadcasts, in order. */
-export interface ToldAgain {
+export interface ReplayPayload {
   readonly texts: readonly string[];
   readonly context: number;
   /** The number of earlier broadcasts that are no longer kept. An agent with an empty context starts after them. */
@@ -33,7 +33,7 @@ export function contextText(context: number): string {
   return context.toString(16).padStart(8, '0');
 }
 
-export function textOf(payload: unknown): string {
+export function payloadText(payload: unknown): string {
   if (typeof payload === 'string') return payload;
   if (payload === undefined || payload === null) return '';
   return typeof payload === 'object' && 'text' in payload && typeof payload.text === 'string'
@@ -42,7 +42,7 @@ export function textOf(payload: unknown): string {
 }
 
 /** A decoded broadcast payload, new or replayed. */
-export interface Heard {
+export interface DecodedBroadcast {
   readonly texts: readonly string[];
   readonly context: number;
   /** The agent's context once it has processed the texts. */
@@ -53,29 +53,29 @@ export interface Heard {
 }
 
 /** Decodes a broadcast payload. Returns null for any other payload. */
-export function heardIn(payload: unknown): Heard | null {
+export function decodeBroadcast(payload: unknown): DecodedBroadcast | null {
   if (typeof payload !== 'object' || payload === null || !('context' in payload)) return null;
-  const told = payload as ToldFirst | ToldAgain;
-  const isAgain = 'texts' in told;
-  const [texts, leftOut] = isAgain ? [told.texts, told.left_out] : [[told.text], 0];
-  const after = texts.reduce((context, text) => nextContext(context, text), told.context);
-  return { texts, context: told.context, after, leftOut, isAgain };
+  const broadcast = payload as BroadcastPayload | ReplayPayload;
+  const isAgain = 'texts' in broadcast;
+  const [texts, leftOut] = isAgain ? [broadcast.texts, broadcast.left_out] : [[broadcast.text], 0];
+  const after = texts.reduce((context, text) => nextContext(context, text), broadcast.context);
+  return { texts, context: broadcast.context, after, leftOut, isAgain };
 }
 
 /** Whether this broadcast is the next one for an agent with this context. A new agent begins with the first that is retained. */
-export function buildsOn(told: Heard, context: number): boolean {
-  return context === told.context || (told.leftOut > 0 && context === 0);
+export function buildsOn(broadcast: DecodedBroadcast, context: number): boolean {
+  return context === broadcast.context || (broadcast.leftOut > 0 && context === 0);
 }
 
-export function divergenceOf(told: Heard, context: number): Refusal {
-  return { type: 'CONTEXT_DIVERGENCE', extent: 1, expected: contextText(told.context), received: contextText(context) };
+export function divergenceConflict(broadcast: DecodedBroadcast, context: number): Refusal {
+  return { type: 'CONTEXT_DIVERGENCE', extent: 1, expected: contextText(broadcast.context), received: contextText(context) };
 }
 
 /** The fields of a module's argument that come from the payload. Each call gets its own copy of `data`. */
-export function fieldsOf(payload: unknown): { readonly text: string; readonly before?: string; readonly data?: unknown } {
+export function payloadFields(payload: unknown): { readonly text: string; readonly before?: string; readonly data?: unknown } {
   const { before, data, texts } = (payload ?? {}) as Readonly<Record<string, unknown>>;
   return {
-    text: texts === undefined ? textOf(payload) : '',
+    text: texts === undefined ? payloadText(payload) : '',
     ...(typeof before === 'string' ? { before } : {}),
     ...(typeof data === 'string' ? { data: JSON.parse(data) as unknown } : {}),
   };

@@ -3,8 +3,8 @@
  * and other messages as they arrive. An agent's `context` is a hash of the broadcasts that it has received.
  */
 import { encodeAnswer } from './answers.ts';
-import { fieldsOf, type Heard } from './context.ts';
-import { Given } from './given.ts';
+import { payloadFields, type DecodedBroadcast } from './context.ts';
+import { BroadcastTracker } from './given.ts';
 import { Cancelled, type ModuleCalls } from './module-calls.ts';
 import type { AgentCall, AgentProgram } from './work.ts';
 
@@ -17,7 +17,7 @@ export interface Delivery {
   readonly verb: string;
   readonly payload: unknown;
   /** The decoded broadcast if this is a mesh-wide one, otherwise null. */
-  readonly told: Heard | null;
+  readonly told: DecodedBroadcast | null;
   readonly context: number;
   readonly at: number | null;
   readonly deadline: () => number;
@@ -28,7 +28,7 @@ export interface Delivery {
 }
 
 export class Deliveries {
-  readonly given: Given = new Given();
+  readonly tracker: BroadcastTracker = new BroadcastTracker();
   readonly #program: AgentProgram;
   readonly #calls: ModuleCalls;
   readonly #now: () => number;
@@ -51,13 +51,13 @@ export class Deliveries {
   async deliver(delivery: Delivery): Promise<string> {
     const { agent, told, isStopped } = delivery;
     if (told === null) return this.#call(delivery, {}, delivery.deadline, 0);
-    const answer = await this.given.give(agent, told.context, told.texts, async (text, context) => {
+    const answer = await this.tracker.deliver(agent, told.context, told.texts, async (text, context) => {
       if (isStopped()) throw new Cancelled('the agent was stopped');
       const isFirst = delivery.context === 0 && context === told.context;
       const fields = { text, context: isFirst ? 0 : context, leftOut: isFirst ? told.leftOut : 0, replay: told.isAgain };
       if (!told.isAgain) return this.#call(delivery, fields, delivery.deadline, BROADCAST_MS_MAX);
       try {
-        if (this.#isPoison(agent, this.#calls.hashOf(text)))
+        if (this.#isPoison(agent, this.#calls.hashText(text)))
           throw new Error('not replayed, because the agent was quarantined for it');
         const deadline = this.#now() + BROADCAST_MS_MAX;
         return await this.#call(delivery, fields, () => deadline, 0);
@@ -75,7 +75,7 @@ export class Deliveries {
     const controller = new AbortController();
     const { signal } = controller;
     const time = at === null || own.replay === true ? {} : { at };
-    const call = { agent, verb, ...fieldsOf(payload), ...time, context, leftOut: 0, replay: false, signal, ...own };
+    const call = { agent, verb, ...payloadFields(payload), ...time, context, leftOut: 0, replay: false, signal, ...own };
     const program = this.#program;
     try {
       return await this.#calls.run(

@@ -4,13 +4,13 @@
  * before T, and then spins.
  */
 import { type MessagePort, receiveMessageOnPort, workerData } from 'node:worker_threads';
-import { commitParked, type Fired, type GateOrder, type GateStart } from './gate.ts';
+import { commitParked, type GateFiring, type GateOrder, type GateStart } from './gate.ts';
 import { machineMs } from './machine-time.ts';
 
 const { port, bell, held, committing } = workerData as GateStart & { readonly port: MessagePort; readonly bell: Int32Array };
 // The offset from `performance.now()` to machine time. That clock is used because a read takes 30 ns and allocates nothing. The
 // maximum of many samples is taken, since a thread that is preempted between the two reads would otherwise always fire late.
-const ahead = Math.max(...Array.from({ length: 16 }, () => machineMs() - performance.now()));
+const clockOffsetMs = Math.max(...Array.from({ length: 16 }, () => machineMs() - performance.now()));
 const orders = new Map<number, GateOrder>();
 /**
  * Bounds on how early the thread wakes before T, because waking can take milliseconds on a busy machine. The margin adapts to
@@ -21,20 +21,20 @@ let earlyMs = EARLY_MS_MAX;
 /** Orders this close together fire as one batch. Those of one operation differ slightly, depending on when the clock was read. */
 const TOGETHER_MS = 1;
 
-function fire(order: GateOrder): Fired {
+function fire(order: GateOrder): GateFiring {
   const { id, at } = order;
-  while (performance.now() + ahead < at);
+  while (performance.now() + clockOffsetMs < at);
   Atomics.add(committing, 0, 1);
-  const lateUs = Math.round((performance.now() + ahead - at) * 1000);
-  commitParked(order, held, () => Math.round((performance.now() + ahead - at) * 1000));
+  const lateUs = Math.round((performance.now() + clockOffsetMs - at) * 1000);
+  commitParked(order, held, () => Math.round((performance.now() + clockOffsetMs - at) * 1000));
   return { id, lateUs };
 }
 
 port.postMessage(null); // signals that the thread is ready
 for (let isOpen = true; isOpen;) {
-  const rung = Atomics.load(bell, 0);
-  for (let heard = receiveMessageOnPort(port); heard !== undefined; heard = receiveMessageOnPort(port)) {
-    const order = heard.message as GateOrder | { readonly id: number; readonly at: null } | null;
+  const bellCount = Atomics.load(bell, 0);
+  for (let received = receiveMessageOnPort(port); received !== undefined; received = receiveMessageOnPort(port)) {
+    const order = received.message as GateOrder | { readonly id: number; readonly at: null } | null;
     if (order === null) isOpen = false;
     else if (order.at === null) orders.delete(order.id);
     else orders.set(order.id, order);
@@ -42,11 +42,11 @@ for (let isOpen = true; isOpen;) {
   let next: GateOrder | null = null;
   for (const order of orders.values()) if (next === null || order.at < next.at) next = order;
   const wakeAt = next === null ? Infinity : next.at - earlyMs;
-  const wait = wakeAt - (performance.now() + ahead);
+  const wait = wakeAt - (performance.now() + clockOffsetMs);
   if (!isOpen) break;
   if (next === null || wait > 0) {
-    if (Atomics.wait(bell, 0, rung, wait) !== 'timed-out') continue;
-    const lateMs = performance.now() + ahead - wakeAt;
+    if (Atomics.wait(bell, 0, bellCount, wait) !== 'timed-out') continue;
+    const lateMs = performance.now() + clockOffsetMs - wakeAt;
     earlyMs = Math.min(EARLY_MS_MAX, Math.max(EARLY_MS_MIN, 0.8 * earlyMs, 2 * lateMs));
   } else {
     // Commit all due orders before reporting any, because the thread that receives a report may take this thread's core.

@@ -44,7 +44,7 @@ export interface GateOrder {
   readonly offUs: Int32Array;
 }
 
-export interface Fired {
+export interface GateFiring {
   readonly id: number;
   /** How late the thread was when it began committing. */
   readonly lateUs: number;
@@ -67,11 +67,11 @@ export class Gate {
   /** Resolves when the thread is running. A target time before that is missed. */
   readonly ready: Promise<void>;
 
-  constructor(start: GateStart, onFired: (fired: Fired) => void) {
+  constructor(start: GateStart, onFired: (fired: GateFiring) => void) {
     const { port1, port2 } = new MessageChannel();
     this.#port = port1;
     this.ready = new Promise((resolve) =>
-      port1.on('message', (fired: Fired | null) => {
+      port1.on('message', (fired: GateFiring | null) => {
         if (fired === null) return resolve();
         onFired(fired);
         Atomics.sub(start.committing, 0, 1);
@@ -89,21 +89,21 @@ export class Gate {
 
   /** Schedules a commit. Calling it again with the same id moves the target time. */
   arm(order: GateOrder): void {
-    this.#tell(order);
+    this.#post(order);
   }
 
   disarm(id: number): void {
-    this.#tell({ id, at: null });
+    this.#post({ id, at: null });
   }
 
   async close(): Promise<void> {
     const gone = new Promise((resolve) => this.#worker.once('exit', resolve));
     this.#worker.ref();
-    this.#tell(null);
+    this.#post(null);
     await gone;
   }
 
-  #tell(message: unknown): void {
+  #post(message: unknown): void {
     this.#port.postMessage(message);
     Atomics.add(this.#bell, 0, 1);
     Atomics.notify(this.#bell, 0);

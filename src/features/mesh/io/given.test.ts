@@ -1,32 +1,32 @@
 import { expect, test } from 'vitest';
 import { nextContext } from './context.ts';
-import { Given } from './given.ts';
+import { BroadcastTracker } from './given.ts';
 
 const ONE = nextContext(0, 'one');
 
 test('a text is given once in a life, however often and while it is told', async () => {
-  const given = new Given();
+  const given = new BroadcastTracker();
   const texts: string[] = [];
   const hear = (text: string): string => `${text} is the ${texts.push(text)}th`;
-  const told = [given.give(7, 0, ['one'], hear), given.give(7, 0, ['one'], hear), given.give(7, 0, ['one', 'two'], hear)];
+  const told = [given.deliver(7, 0, ['one'], hear), given.deliver(7, 0, ['one'], hear), given.deliver(7, 0, ['one', 'two'], hear)];
   expect(await Promise.all(told)).toEqual(['one is the 1th', undefined, 'two is the 2th']);
-  await given.give(7, ONE, ['two'], hear);
+  await given.deliver(7, ONE, ['two'], hear);
   expect(texts).toEqual(['one', 'two']);
   given.forget(7);
-  await given.give(7, 0, ['one', 'two'], hear);
+  await given.deliver(7, 0, ['one', 'two'], hear);
   expect(texts).toEqual(['one', 'two', 'one', 'two']);
 });
 
 test('a text that a program throws at was not given, and those after it wait', async () => {
-  const given = new Given();
+  const given = new BroadcastTracker();
   const texts: string[] = [];
   let isFull = true;
   const hear = (text: string): void => {
     if (text === 'two' && isFull) throw new Error('full');
     texts.push(text);
   };
-  await expect(given.give(7, 0, ['one', 'two', 'three'], hear)).rejects.toThrow('full');
+  await expect(given.deliver(7, 0, ['one', 'two', 'three'], hear)).rejects.toThrow('full');
   isFull = false;
-  await given.give(7, 0, ['one', 'two', 'three'], hear);
+  await given.deliver(7, 0, ['one', 'two', 'three'], hear);
   expect(texts).toEqual(['one', 'two', 'three']);
 });

@@ -5,7 +5,7 @@
  */
 import { nextContext } from './context.ts';
 
-interface Life {
+interface Progress {
   /** The context after the texts delivered so far. */
   context: number;
   /** The number of deliveries that are running or queued. `end` settles when the last one does. */
@@ -13,49 +13,49 @@ interface Life {
   end: Promise<unknown>;
 }
 
-export class Given {
-  readonly #lives = new Map<number, Life>();
+export class BroadcastTracker {
+  readonly #progress = new Map<number, Progress>();
 
   /**
    * Calls `program` in order for each of the texts that the agent has not been given yet, and resolves with the last answer.
    * `before` is the context that the texts build on. If a call throws, that text and the later ones count as undelivered.
    */
-  give(
+  deliver(
     agent: number,
     before: number,
     texts: readonly string[],
     program: (text: string, context: number) => unknown,
   ): Promise<unknown> {
-    const life = this.#lives.get(agent) ?? { context: before, open: 0, end: Promise.resolve() };
-    this.#lives.set(agent, life);
-    life.open += 1;
+    const progress = this.#progress.get(agent) ?? { context: before, open: 0, end: Promise.resolve() };
+    this.#progress.set(agent, progress);
+    progress.open += 1;
     const run = async (): Promise<unknown> => {
       let context = before;
       const next = texts.map((text) => (context = nextContext(context, text)));
-      const from = next.indexOf(life.context) + 1;
-      if (from === 0) life.context = before; // anything else that it was given was never committed
+      const from = next.indexOf(progress.context) + 1;
+      if (from === 0) progress.context = before; // anything else that it was given was never committed
       let answer: unknown;
       for (let at = from; at < texts.length; at++) {
         // oxlint-disable-next-line no-await-in-loop -- in their order
-        answer = await program(texts[at]!, life.context);
-        life.context = next[at]!;
+        answer = await program(texts[at]!, progress.context);
+        progress.context = next[at]!;
       }
       return answer;
     };
     // Called at once if possible, so that the caller's time slice covers it.
-    const given = life.open === 1 ? run() : life.end.then(run);
-    const over = (): void => void (life.open -= 1);
-    life.end = given.then(over, over);
-    return given;
+    const delivered = progress.open === 1 ? run() : progress.end.then(run);
+    const settle = (): void => void (progress.open -= 1);
+    progress.end = delivered.then(settle, settle);
+    return delivered;
   }
 
   /** Drops the agent's entry after a commit, unless a delivery is pending. The shared context column tracks it from then on. */
   committed(agent: number): void {
-    if (this.#lives.get(agent)?.open === 0) this.#lives.delete(agent);
+    if (this.#progress.get(agent)?.open === 0) this.#progress.delete(agent);
   }
 
   /** Drops the entry of a restarted agent, so that it is given everything again. */
   forget(agent: number): void {
-    this.#lives.delete(agent);
+    this.#progress.delete(agent);
   }
 }

@@ -20,16 +20,16 @@ import type { AnswerBatch } from './answers.ts';
 import { trackOrigins } from './attribution.ts';
 import { poisonKey, PULSE } from './blame.ts';
 import { Deliveries } from './deliveries.ts';
-import { type AgentFault, type InHand, ModuleCalls } from './module-calls.ts';
-import { agentsOf, type Said } from './reports.ts';
+import { type AgentFault, type WorkInProgress, ModuleCalls } from './module-calls.ts';
+import { decodeRuns, type HostReport } from './reports.ts';
 import { TwoPhase } from './two-phase.ts';
-import { type Admitted, meshAddress, identityOf } from './membership.ts';
-import { addTo, kindsOf, type Mix, type Undelivered } from './traffic.ts';
-import { type AgentProgram, type ModuleShape, workOf, type WorkName } from './work.ts';
+import { type HostCredentials, meshAddress, createSocketIdentity } from './membership.ts';
+import { countUndelivered, interleaveKinds, type Mix, type Undelivered } from './traffic.ts';
+import { type AgentProgram, type ModuleShape, loadWork, type WorkName } from './work.ts';
 
 export interface HostStart {
   readonly index: number;
-  readonly admitted: Admitted;
+  readonly admitted: HostCredentials;
   readonly socket: string;
   /** The numbers of this host's agents, in the order that heartbeats use. */
   readonly agents: Uint32Array;
@@ -50,7 +50,7 @@ export interface HostStart {
 }
 
 /** A message from the parent thread. `ask` is a request id that the reply repeats. */
-export type LocalOrder =
+export type ParentMessage =
   /** Injects a failure. */
   | { readonly do: 'fail'; readonly how: 'exit' | 'hang' }
   /** Some agents have just been halted. */
@@ -77,10 +77,10 @@ export interface HostFigures {
   readonly received: number;
   readonly refused: number;
 }
-export type LocalAnswer =
+export type HostThreadMessage =
   | { readonly ready: ModuleShape | null }
   | { readonly fault: AgentFault }
-  | { readonly ask: number; readonly inHand?: readonly InHand[]; readonly figures?: HostFigures }
+  | { readonly ask: number; readonly inHand?: readonly WorkInProgress[]; readonly figures?: HostFigures }
   /** The messages that could not be delivered since the previous such report. */
   | { readonly undelivered: readonly Undelivered[] };
 
@@ -99,9 +99,9 @@ const me = meshAddress(start.index);
 const now = (): number => machineMs() + start.ahead[0]!;
 schemaLibrary(); // load it now, so that the first message does not wait for it
 const { crypto } = await openCrypto();
-const work = await workOf(start.work, (agent) => start.classOf[agent]!, me);
+const work = await loadWork(start.work, (agent) => start.classOf[agent]!, me);
 const ids = idSource(start.admitted.host, start.incarnation);
-const bornAt = now();
+const startedAt = now();
 const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
 lag.enable();
 /** The event loop lag since the last heartbeat only, so that a host that was busy once is not reported as busy forever. */
@@ -114,11 +114,11 @@ let [sent, received, refused] = [0, 0, 0];
 const undelivered = new Map<string, Undelivered>();
 
 const spoke = new SocketSpoke({
-  identity: identityOf(start.admitted, crypto, start.incarnation),
+  identity: createSocketIdentity(start.admitted, crypto, start.incarnation),
   hub: meshAddress(0),
   path: start.socket,
   now: () => Math.floor(now()),
-  onUndelivered: ({ type }, refusal) => addTo(undelivered, { type, ...refusal, count: 1 }),
+  onUndelivered: ({ type }, refusal) => countUndelivered(undelivered, { type, ...refusal, count: 1 }),
 });
 
 function say<T>(contract: Contract<T>, audience: string, data: T, priority: 0 | 1 | 2): void {
@@ -132,15 +132,15 @@ const committing = start.pulse.subarray(PULSE.committing);
 const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
   gateLate.add(Math.max(0, fired.lateUs));
   rows.fired(fired.id);
-  beatSoon(); // publish the new contexts promptly, since restarted agents are restored from them
+  heartbeatSoon(); // publish the new contexts promptly, since restarted agents are restored from them
 });
 const shared = {
   columns: start.columns,
   now,
-  say({ contract, to, data }: Said): void {
+  say({ contract, to, data }: HostReport): void {
     say(contract as Contract<typeof data>, to, data, 1);
     // No gate fires for these commits, so the agents' new contexts (hashes of their broadcasts) are announced from here.
-    if (module !== null && contract === mesh.CommittedEvent) beatSoon();
+    if (module !== null && contract === mesh.CommittedEvent) heartbeatSoon();
   },
   onAnswers: (batch: AnswerBatch): void => start.answers.postMessage(batch),
   soon: (turn: () => void): void => void setImmediate(turn),
@@ -168,7 +168,7 @@ function hostModule(program: AgentProgram): { readonly calls: ModuleCalls; reado
     }),
     onFault(fault) {
       poison.add(poisonKey(fault.agent, fault.textHash));
-      port.postMessage({ fault } satisfies LocalAnswer);
+      port.postMessage({ fault } satisfies HostThreadMessage);
       stop((agent) => agent === fault.agent, 'the agent was quarantined');
     },
   });
@@ -183,16 +183,16 @@ function stop(matches: (agent: number) => boolean, why: string): void {
 }
 
 const known = new KeyTable(KNOWN_MAX);
-const place = new Int32Array(2);
+const hashPair = new Int32Array(2);
 function isNew({ id, time, ttl }: Envelope): boolean {
-  hashKey([start.index, 1], id, place);
-  return known.add(place[0]!, place[1]!, time + ttl, Math.floor(now())) === 'added';
+  hashKey([start.index, 1], id, hashPair);
+  return known.add(hashPair[0]!, hashPair[1]!, time + ttl, Math.floor(now())) === 'added';
 }
 
 /** By coordinator: the timestamp of its last heartbeat (`at`), and when that arrived (`heard`). */
 const beats = new Map<string, { readonly at: number; readonly heard: number }>();
 let coordinators = 0;
-function take(envelope: Envelope): void {
+function handleEnvelope(envelope: Envelope): void {
   received += 1;
   const { data, source, time, ttl } = envelope;
   acknowledge(envelope);
@@ -200,7 +200,7 @@ function take(envelope: Envelope): void {
   switch (envelope.type) {
     case mesh.PrepareIntent.type:
       // Drop a message sent before this thread started, because it may have crashed the previous one. Standbys take over.
-      if ((data as mesh.Prepare).sent < bornAt) return;
+      if ((data as mesh.Prepare).sent < startedAt) return;
       if (!mesh.PrepareIntent.check(data)) refused += 1;
       else if (twoPhase !== null && TwoPhase.takes(data)) twoPhase.prepare(data, hostPart(source), now());
       else if (!rows.prepare(data, hostPart(source), now())) refused += 1;
@@ -214,7 +214,7 @@ function take(envelope: Envelope): void {
     case mesh.RestoreIntent.type:
       if (!mesh.RestoreIntent.check(data)) return;
       restore(data);
-      beatSoon();
+      heartbeatSoon();
       return say(
         mesh.RestoredEvent,
         hostPart(source),
@@ -229,8 +229,8 @@ function take(envelope: Envelope): void {
       return;
     case mesh.AdoptIntent.type:
       if (!mesh.AdoptIntent.check(data)) return;
-      rows.adopt(agentsOf(data.runs));
-      toldDepth = new Uint16Array(0);
+      rows.adopt(decodeRuns(data.runs));
+      reportedDepth = new Uint16Array(0);
       heartbeat();
       return;
     case between.Ack.type:
@@ -257,17 +257,17 @@ function hostPart(source: string): string {
 }
 
 let sequence = Math.floor(now()); // keeps the sequence increasing across restarts
-let toldDepth = new Uint16Array(0);
-let toldContext = new Uint32Array(0);
+let reportedDepth = new Uint16Array(0);
+let reportedContext = new Uint32Array(0);
 
 /** True while an early heartbeat is scheduled. Early heartbeats repeat until all changes are reported. */
-let isBeatSoon = false;
-function beatSoon(): void {
-  if (isBeatSoon) return;
-  isBeatSoon = true;
+let isHeartbeatScheduled = false;
+function heartbeatSoon(): void {
+  if (isHeartbeatScheduled) return;
+  isHeartbeatScheduled = true;
   setTimeout(() => {
-    isBeatSoon = false;
-    if (heartbeat()) beatSoon();
+    isHeartbeatScheduled = false;
+    if (heartbeat()) heartbeatSoon();
   }, SOON_MS);
 }
 
@@ -276,17 +276,17 @@ function heartbeat(): boolean {
   const { agents, alive: isAlive, depth, context } = rows;
   const alive = new Uint8Array(Math.ceil(agents.length / 8));
   const changed = { index: [] as number[], depth: [] as number[], age_ms: [] as number[], context: [] as number[] };
-  if (toldDepth.length !== agents.length) {
-    toldDepth = new Uint16Array(agents.length).fill(0xffff); // forces every agent into the heartbeat
-    toldContext = new Uint32Array(agents.length);
+  if (reportedDepth.length !== agents.length) {
+    reportedDepth = new Uint16Array(agents.length).fill(0xffff); // forces every agent into the heartbeat
+    reportedContext = new Uint32Array(agents.length);
   }
   for (let i = 0; i < agents.length; i++) {
     const agent = agents[i]!;
     if (isAlive[agent] === 0) continue;
     alive[i >>> 3]! |= 1 << (i & 7);
-    if ((depth[agent] === toldDepth[i] && context[agent] === toldContext[i]) || changed.index.length === mesh.ROWS_MAX) continue;
-    toldDepth[i] = depth[agent]!;
-    toldContext[i] = context[agent]!;
+    if ((depth[agent] === reportedDepth[i] && context[agent] === reportedContext[i]) || changed.index.length === mesh.ROWS_MAX) continue;
+    reportedDepth[i] = depth[agent]!;
+    reportedContext[i] = context[agent]!;
     changed.index.push(i);
     changed.depth.push(depth[agent]!);
     changed.age_ms.push(0);
@@ -312,21 +312,21 @@ function heartbeat(): boolean {
   return changed.index.length === mesh.ROWS_MAX;
 }
 
-async function traffic({ mix, count, perSecond, to, withinMs }: Extract<LocalOrder, { do: 'traffic' }>): Promise<void> {
+async function traffic({ mix, count, perSecond, to, withinMs }: Extract<ParentMessage, { do: 'traffic' }>): Promise<void> {
   const began = now();
-  const kinds = kindsOf(mix);
-  for (let told = 0; told < count && now() < began + withinMs;) {
+  const kinds = interleaveKinds(mix);
+  for (let sentCount = 0; sentCount < count && now() < began + withinMs;) {
     const due = perSecond === 0 ? count : Math.min(count, Math.ceil(((now() - began) * perSecond) / 1_000));
-    for (const until = Math.min(due, told + AT_ONCE); told < until && !spoke.pressured(to); told++) {
+    for (const until = Math.min(due, sentCount + AT_ONCE); sentCount < until && !spoke.pressured(to); sentCount++) {
       const { contract, data } = kinds.next().value;
-      say(contract, to, data(told, rows.agents[told % rows.agents.length]!, Math.floor(now())), 2);
+      say(contract, to, data(sentCount, rows.agents[sentCount % rows.agents.length]!, Math.floor(now())), 2);
     }
     // oxlint-disable-next-line no-await-in-loop -- the loop has other things to do between two frames
-    await new Promise((resolve) => void (told >= due || spoke.pressured(to) ? setTimeout(resolve, 1) : setImmediate(resolve)));
+    await new Promise((resolve) => void (sentCount >= due || spoke.pressured(to) ? setTimeout(resolve, 1) : setImmediate(resolve)));
   }
 }
 
-port.on('message', (order: LocalOrder) => {
+port.on('message', (order: ParentMessage) => {
   switch (order.do) {
     case 'fail':
       if (order.how === 'exit') process.exit(1);
@@ -334,7 +334,7 @@ port.on('message', (order: LocalOrder) => {
     case 'halted':
       return stop((agent) => start.columns.held[agent] !== 0, 'the agent was halted');
     case 'in-hand':
-      return port.postMessage({ ask: order.ask, inHand: rows.inHand(order.max) } satisfies LocalAnswer);
+      return port.postMessage({ ask: order.ask, inHand: rows.inHand(order.max) } satisfies HostThreadMessage);
     case 'figures': {
       const figures: HostFigures = {
         lagP99Ms: Math.max(0, lag.percentile(99) / 1e6 - LAG_SAMPLE_MS),
@@ -347,7 +347,7 @@ port.on('message', (order: LocalOrder) => {
       lag.reset();
       gateLate = new QuantileSketch(5, 32);
       [sent, received, refused] = [0, 0, 0];
-      return port.postMessage({ ask: order.ask, figures } satisfies LocalAnswer);
+      return port.postMessage({ ask: order.ask, figures } satisfies HostThreadMessage);
     }
     case 'traffic':
       return void traffic(order);
@@ -360,7 +360,7 @@ port.on('message', (order: LocalOrder) => {
 });
 
 spoke.attach(me, (envelope) => {
-  take(envelope);
+  handleEnvelope(envelope);
   return true;
 });
 const beating = setInterval(() => {
@@ -369,8 +369,8 @@ const beating = setInterval(() => {
   wakeLateUs = Math.max(0, lateUs, Math.round(WAKE_LATE_KEPT * wakeLateUs));
   beatLag.reset();
   heartbeat();
-  if (undelivered.size > 0) port.postMessage({ undelivered: [...undelivered.values()] } satisfies LocalAnswer);
+  if (undelivered.size > 0) port.postMessage({ undelivered: [...undelivered.values()] } satisfies HostThreadMessage);
   undelivered.clear();
 }, HEARTBEAT_MS);
 await gate.ready;
-port.postMessage({ ready: work.shape ?? null } satisfies LocalAnswer);
+port.postMessage({ ready: work.shape ?? null } satisfies HostThreadMessage);

@@ -19,7 +19,7 @@ export const MESH_REALM = 'mesh';
 const DAY = 24 * 60 * 60 * 1000;
 
 /** The credentials that one host gets at start-up. They can be passed to a worker thread. */
-export interface Admitted {
+export interface HostCredentials {
   /** The host id: 12 hexadecimal digits. */
   readonly host: string;
   readonly seed: Uint8Array;
@@ -38,7 +38,7 @@ export function meshAddress(index: number): string {
 }
 
 /** Creates credentials for hosts 0 to `hosts`. They are valid for 30 days, after which the mesh must be restarted. */
-export function admitAll(hosts: number, crypto: Crypto, now: number): readonly Admitted[] {
+export function admitAll(hosts: number, crypto: Crypto, now: number): readonly HostCredentials[] {
   const name = `operator:${MESH_REALM}/root`;
   const authority = new KeyChain(randomBytes(32), crypto).key(name, 0);
   const indexes = Array.from({ length: hosts + 1 }, (_, index) => index);
@@ -52,7 +52,7 @@ export function admitAll(hosts: number, crypto: Crypto, now: number): readonly A
   return indexes.map((index) => ({ host: meshHostName(index), seed: seeds[index]!, authority: trusted, records, at: now }));
 }
 
-export function identityOf({ host, seed, authority, records, at }: Admitted, crypto: Crypto, incarnation = 1): SocketIdentity {
+export function createSocketIdentity({ host, seed, authority, records, at }: HostCredentials, crypto: Crypto, incarnation = 1): SocketIdentity {
   const ring = new KeyRing([authority], crypto);
   for (const record of records) {
     const refused = ring.apply(record, at);

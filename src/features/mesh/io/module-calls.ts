@@ -2,9 +2,9 @@
  * Runs the functions of the user's `work` module on behalf of mesh agents. It counts the running calls so that a halt can wait
  * for them, enforces their time limits, and attributes their errors to the right agent.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { excerptOf } from './answers.ts';
+import { excerpt } from './answers.ts';
 import type { Origin, RunAs } from './attribution.ts';
 import { nextContext } from './context.ts';
 
@@ -12,7 +12,7 @@ import { nextContext } from './context.ts';
 const SWEEP_MS = 50;
 
 /** What an agent is working on. */
-export interface InHand {
+export interface WorkInProgress {
   readonly agent: number;
   readonly operation: string;
   readonly text: string;
@@ -89,7 +89,7 @@ export class ModuleCalls {
       return Promise.reject(new Cancelled(`agent/${agent} was halted`));
     }
     const { promise, resolve, reject } = Promise.withResolvers<T>();
-    const origin = this.#originOf(request);
+    const origin = this.#createOrigin(request);
     const abandon = (error: unknown): void => {
       if (this.#running.delete(origin)) columns.abandoned[agent]! += 1;
       reject(error);
@@ -106,7 +106,7 @@ export class ModuleCalls {
         return convert(await program(waitingOn));
       } catch (error) {
         // Reading the message may run user code, so do it while the call is still attributed to the agent.
-        throw new Error(messageOf(error), { cause: error });
+        throw new Error(errorMessage(error), { cause: error });
       }
     }).then(
       (value) => (ended(), resolve(value)),
@@ -124,11 +124,11 @@ export class ModuleCalls {
 
   /** Aborts a call's signal. Its listeners are the agent's code, so they are attributed to the agent. */
   abort(request: CallRequest, reason: Cancelled): void {
-    this.#options.runAs(this.#originOf(request), () => request.controller.abort(reason));
+    this.#options.runAs(this.#createOrigin(request), () => request.controller.abort(reason));
   }
 
   /** Returns the running calls, longest-running first. */
-  inHand(max: number): readonly InHand[] {
+  inHand(max: number): readonly WorkInProgress[] {
     const now = this.#options.now();
     return [...this.#running.values()].slice(0, max).map(({ request: { agent, operation, text }, waitingOn, since }) => ({
       agent,
@@ -139,19 +139,19 @@ export class ModuleCalls {
     }));
   }
 
-  hashOf(text: string): number {
+  hashText(text: string): number {
     if (text !== this.#hashed.text) this.#hashed = { text, hash: nextContext(0, text) };
     return this.#hashed.hash;
   }
 
-  #originOf({ agent, text }: CallRequest): Origin {
+  #createOrigin({ agent, text }: CallRequest): Origin {
     let isReported = false;
     const origin: Origin = {
       agent,
-      textHash: this.hashOf(text),
+      textHash: this.hashText(text),
       onError: (error) => {
         if (isCancellation(error)) return; // a stray promise that was given the signal
-        const why = excerptOf(`uncaught error in the module: ${messageOf(error)}`);
+        const why = excerpt(`uncaught error in the module: ${errorMessage(error)}`);
         const running = this.#running.get(origin);
         if (running !== undefined) {
           running.abandon(new Error(why));

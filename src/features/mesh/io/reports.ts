@@ -11,12 +11,12 @@ export const REPORTED_AT_ONCE = 1_024;
 /** The most conflicts in one report. Even with the longest texts they fit into a frame. */
 const CONFLICTS_AT_ONCE = 64;
 
-export type Said =
+export type HostReport =
   | { readonly contract: typeof mesh.PreparedEvent; readonly to: string; readonly data: mesh.Prepared }
   | { readonly contract: typeof mesh.CommittedEvent; readonly to: string; readonly data: mesh.Committed }
   | { readonly contract: typeof mesh.ConflictEvent; readonly to: string; readonly data: mesh.Conflicts };
 
-export function conflictReports(operation: string, to: string, all: readonly mesh.Conflict[]): Said[] {
+export function conflictReports(operation: string, to: string, all: readonly mesh.Conflict[]): HostReport[] {
   return chunks(all, CONFLICTS_AT_ONCE).map((conflicts) => ({
     contract: mesh.ConflictEvent,
     to,
@@ -29,7 +29,7 @@ export function chunks<T>(items: readonly T[], size: number): T[][] {
 }
 
 /** Decodes run-length encoded agent numbers: `first, count, first, count, ...`. */
-export function agentsOf(runs: readonly number[]): Uint32Array {
+export function decodeRuns(runs: readonly number[]): Uint32Array {
   let count = 0;
   for (let i = 1; i < runs.length; i += 2) count += runs[i]!;
   const agents = new Uint32Array(count);

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
 import { idSource } from '../../../core/kernel/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
-import { kindsOf, type Mix, Sink } from './traffic.ts';
+import { interleaveKinds, type Mix, Sink } from './traffic.ts';
 
 /** By type, of so many messages. */
 function countsOf(mix: Mix, messages: number): Record<string, number> {
   const counts: Record<string, number> = {};
-  const kinds = kindsOf(mix);
+  const kinds = interleaveKinds(mix);
   for (let i = 0; i < messages; i++) {
     const { type } = kinds.next().value.contract;
     counts[type] = (counts[type] ?? 0) + 1;
@@ -27,7 +27,7 @@ test('a mix keeps its shares over any stretch, so that its rate is that of each 
 test('traffic ends when each message was taken or refused, and says which were refused and why', async () => {
   const sink = new Sink(6);
   const ids = idSource('00000000000a', 1);
-  const kinds = kindsOf('burst');
+  const kinds = interleaveKinds('burst');
   for (let i = 0; i < 4; i++) {
     const { contract, data } = kinds.next().value;
     const said = i === 3 ? { message_id: '' } : data(i, i, 1_000);

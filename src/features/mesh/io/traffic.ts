@@ -12,7 +12,7 @@ interface Kind {
   readonly data: (number: number, agent: number, now: number) => unknown;
 }
 
-const nameOf = (agent: number): string => `agent:mesh/${agent}`;
+const agentAddress = (agent: number): string => `agent:mesh/${agent}`;
 /** Lets the compiler check a message builder against its contract. */
 function kind<T>(contract: Contract<T>, data: (number: number, agent: number, now: number) => T): Kind {
   return { contract, data };
@@ -20,7 +20,7 @@ function kind<T>(contract: Contract<T>, data: (number: number, agent: number, no
 
 const answer = kind(mesh.AcknowledgeEvent, (number, agent, now) => ({
   message_id: `m${number}`,
-  agent_id: nameOf(agent),
+  agent_id: agentAddress(agent),
   trinary_state: 1 as const,
   actual_arrival_time: now,
   processing_time_ms: 1,
@@ -29,13 +29,13 @@ const answer = kind(mesh.AcknowledgeEvent, (number, agent, now) => ({
 const task = kind(mesh.CoordinateIntent, (number, agent, now) => ({
   message_id: `m${number}`,
   target_arrival_time: now + 500,
-  compensation: [{ agent_id: nameOf(agent), lead_time_ms: 120, expected_processing_ms: 90, confidence: 970 }],
+  compensation: [{ agent_id: agentAddress(agent), lead_time_ms: 120, expected_processing_ms: 90, confidence: 970 }],
   verb: 'act' as const,
   payload: { text: 'market closed early today' },
 }));
 
 const heartbeat = kind(mesh.HeartbeatState, (_, agent, now) => ({
-  agent_id: nameOf(agent),
+  agent_id: agentAddress(agent),
   timestamp: now,
   impedance: {
     agent_class: 'A' as const,
@@ -96,7 +96,7 @@ const MIXES: Readonly<Record<Mix, readonly (readonly [Kind, share: number])[]>> 
 };
 
 /** Yields the message kinds of a mix endlessly, evenly interleaved by their shares (smooth weighted round-robin). */
-export function* kindsOf(mix: Mix): Generator<Kind, never> {
+export function* interleaveKinds(mix: Mix): Generator<Kind, never> {
   const kinds = MIXES[mix];
   const all = kinds.reduce((sum, [, share]) => sum + share, 0);
   const due = kinds.map(() => 0);
@@ -115,7 +115,7 @@ export interface Undelivered extends Refusal {
 }
 
 /** Adds `next` to the count for its type and reason. */
-export function addTo(all: Map<string, Undelivered>, next: Undelivered): void {
+export function countUndelivered(all: Map<string, Undelivered>, next: Undelivered): void {
   const key = `${next.type} ${next.reason}`;
   const known = all.get(key);
   all.set(key, known === undefined ? next : { ...known, count: known.count + next.count });
@@ -129,8 +129,8 @@ export interface Traffic {
 }
 
 /** Delivers a message to an actor. Returns a rejection if it was not accepted; otherwise `done` is called with the outcome. */
-export type TrafficRoom = (envelope: Envelope, done: (refusal: Refusal | null) => void) => Refusal | null;
-const OF_AGENTS = new Set([heartbeat, answer].map(({ contract }) => contract.type));
+export type TrafficActor = (envelope: Envelope, done: (refusal: Refusal | null) => void) => Refusal | null;
+const AGENT_MESSAGE_TYPES = new Set([heartbeat, answer].map(({ contract }) => contract.type));
 
 /**
  * Receives benchmark messages and validates each against its contract. If an actor is given, heartbeats and answers are delivered
@@ -141,15 +141,15 @@ export class Sink {
   #done: () => void = () => {};
   readonly #refused = new Map<string, Undelivered>();
   readonly #contracts = new Map([answer, task, heartbeat, summary].map(({ contract }) => [contract.type, contract]));
-  readonly #room: TrafficRoom | null;
+  readonly #actor: TrafficActor | null;
   #taken = 0;
   #open: number;
   #beganMs = 0;
   #lastMs = 0;
 
-  constructor(count: number, room: TrafficRoom | null = null) {
+  constructor(count: number, actor: TrafficActor | null = null) {
     this.#open = count;
-    this.#room = room;
+    this.#actor = actor;
     this.all = new Promise((resolve) => (this.#done = resolve));
   }
 
@@ -157,11 +157,11 @@ export class Sink {
   take(envelope: Envelope): boolean {
     this.#beganMs ||= performance.now();
     const { type } = envelope;
-    if (this.#room === null || !OF_AGENTS.has(type)) {
+    if (this.#actor === null || !AGENT_MESSAGE_TYPES.has(type)) {
       this.#check(envelope);
       return true;
     }
-    const refusal = this.#room(envelope, (late) => (late === null ? this.#take() : this.refuse({ type, ...late, count: 1 })));
+    const refusal = this.#actor(envelope, (late) => (late === null ? this.#take() : this.refuse({ type, ...late, count: 1 })));
     if (refusal?.reason === 'overloaded') return false;
     if (refusal !== null) this.refuse({ type, ...refusal, count: 1 });
     return true;
@@ -182,7 +182,7 @@ export class Sink {
   }
 
   refuse(undelivered: Undelivered): void {
-    addTo(this.#refused, undelivered);
+    countUndelivered(this.#refused, undelivered);
     this.#settle(undelivered.count);
   }
 

@@ -7,12 +7,12 @@
  *       └─▶ refused (prepare threw) | missed
  */
 import { mesh } from '../../../core/contracts/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
-import { type AnswerBatch, encodeAnswer, type Refusal, refusalOf } from './answers.ts';
-import { buildsOn, divergenceOf, fieldsOf, type Heard, heardIn, textOf } from './context.ts';
+import { type AnswerBatch, encodeAnswer, type Refusal, errorToConflict } from './answers.ts';
+import { buildsOn, divergenceConflict, payloadFields, type DecodedBroadcast, decodeBroadcast, payloadText } from './context.ts';
 import { type CallRequest, Cancelled, type ModuleCalls } from './module-calls.ts';
-import { agentsOf, chunks, conflictReports, REPORTED_AT_ONCE, type Said, TICK_MS } from './reports.ts';
+import { decodeRuns, chunks, conflictReports, REPORTED_AT_ONCE, type HostReport, TICK_MS } from './reports.ts';
 import type { AgentActions, AgentCall } from './work.ts';
 
 /** The time limit of `commit` and `abort`, unless the operation's window is longer. */
@@ -31,7 +31,7 @@ export interface TwoPhaseOptions {
   readonly now: () => number;
   readonly soon: (turn: () => void) => void;
   readonly later: (turn: () => void, ms: number) => void;
-  readonly say: (said: Said) => void;
+  readonly say: (said: HostReport) => void;
   readonly onAnswers: (batch: AnswerBatch) => void;
 }
 
@@ -52,7 +52,7 @@ interface Part extends CallRequest {
 interface Action {
   readonly order: mesh.Prepare;
   readonly to: string;
-  readonly told: Heard | null;
+  readonly told: DecodedBroadcast | null;
   readonly parts: Map<number, Part>;
   target: number;
   /** False while `target` is only the start or the deadline. */
@@ -82,7 +82,7 @@ export class TwoPhase {
 
   /** Whether this class handles the operation. Questions and replayed broadcasts go to the module's default export instead. */
   static takes({ verb, payload }: mesh.Prepare): boolean {
-    return verb !== 'observe' && !(verb === 'sync' && heardIn(payload)?.isAgain === true);
+    return verb !== 'observe' && !(verb === 'sync' && decodeBroadcast(payload)?.isAgain === true);
   }
 
   has(operation: string): boolean {
@@ -91,9 +91,9 @@ export class TwoPhase {
 
   prepare(order: mesh.Prepare, to: string, heardAt: number): void {
     const action = this.#actions.get(order.operation) ?? this.#open(order, to);
-    const shared = { action, operation: order.operation, text: textOf(order.payload), heardAt, deadline: () => Infinity };
+    const shared = { action, operation: order.operation, text: payloadText(order.payload), heardAt, deadline: () => Infinity };
     const forwardUs = Math.round((heardAt - order.sent) * 1_000);
-    for (const agent of agentsOf(order.runs)) {
+    for (const agent of decodeRuns(order.runs)) {
       if (action.parts.has(agent)) continue;
       const controller = new AbortController();
       const part: Part = { ...shared, agent, forwardUs, controller, state: 'preparing', prepared: undefined, offUs: 0 };
@@ -120,7 +120,7 @@ export class TwoPhase {
     const action = this.#actions.get(operation)!;
     this.#report(action);
     const parts = owners.flatMap((agent) => action.parts.get(agent) ?? []);
-    this.#sayOutcomes(action, parts, { nothing: owners.filter((agent) => !action.parts.has(agent)) });
+    this.#reportOutcomes(action, parts, { nothing: owners.filter((agent) => !action.parts.has(agent)) });
   }
 
   /** Withdraws the matching agents from all operations in progress. */
@@ -134,7 +134,7 @@ export class TwoPhase {
     const action: Action = {
       order,
       to,
-      told: order.verb === 'sync' ? heardIn(order.payload) : null,
+      told: order.verb === 'sync' ? decodeBroadcast(order.payload) : null,
       parts: new Map(),
       target: order.target,
       hasT: order.timing !== 'at-once' && order.timing !== 'decided-open',
@@ -195,12 +195,12 @@ export class TwoPhase {
       this.#end(part, 'refused');
     };
     const context = columns.context[agent]!;
-    if (action.told !== null && !buildsOn(action.told, context)) return ready(divergenceOf(action.told, context));
+    if (action.told !== null && !buildsOn(action.told, context)) return ready(divergenceConflict(action.told, context));
     const request = { ...part, deadline: () => this.#closesAt(action), graceMs: PREPARE_GRACE_MS };
     calls
       .run(
         request,
-        (waitingOn) => actions.prepare?.(this.#callOf(part, waitingOn)),
+        (waitingOn) => actions.prepare?.(this.#callArgument(part, waitingOn)),
         (value) => ({ value }),
       )
       .then(
@@ -216,7 +216,7 @@ export class TwoPhase {
         (error: unknown) => {
           if (part.state !== 'preparing') return;
           if (error instanceof Cancelled || this.#isOut(agent) || now() >= this.#closesAt(action)) this.#end(part, 'missed');
-          else ready(refusalOf(error, part.text));
+          else ready(errorToConflict(error, part.text));
         },
       );
   }
@@ -233,12 +233,12 @@ export class TwoPhase {
     part.state = 'ending';
     let isCalled = false;
     const commit = (waitingOn: AgentCall['waitingOn']): unknown => {
-      const call = this.#callOf(part, waitingOn);
+      const call = this.#callArgument(part, waitingOn);
       isCalled = true;
       part.offUs = Math.round((now() - action.target) * 1_000);
       return actions.commit(call, part.prepared);
     };
-    calls.run(this.#endingOf(part), commit, encodeAnswer).then(
+    calls.run(this.#finalCallRequest(part), commit, encodeAnswer).then(
       (answer) => {
         columns.done[agent]! += 1;
         if (action.told !== null && buildsOn(action.told, columns.context[agent]!)) columns.context[agent] = action.told.after;
@@ -246,7 +246,7 @@ export class TwoPhase {
       },
       (error: unknown) => {
         if (!isCalled) return skip(); // halted at the last moment
-        this.#log(part, refusalOf(`commit failed: ${messageOf(error)}`, part.text));
+        this.#log(part, errorToConflict(`commit failed: ${errorMessage(error)}`, part.text));
         this.#end(part, 'failed');
       },
     );
@@ -266,26 +266,26 @@ export class TwoPhase {
 
   async #abort(part: Part): Promise<void> {
     const { actions, calls } = this.#options;
-    const abort = (waitingOn: AgentCall['waitingOn']): unknown => actions.abort?.(this.#callOf(part, waitingOn), part.prepared);
+    const abort = (waitingOn: AgentCall['waitingOn']): unknown => actions.abort?.(this.#callArgument(part, waitingOn), part.prepared);
     try {
-      await calls.run({ ...this.#endingOf(part), isCleanup: true }, abort, () => null);
+      await calls.run({ ...this.#finalCallRequest(part), isCleanup: true }, abort, () => null);
     } catch (error) {
-      this.#log(part, refusalOf(`abort failed: ${messageOf(error)}`, part.text));
+      this.#log(part, errorToConflict(`abort failed: ${errorMessage(error)}`, part.text));
     }
   }
 
-  #endingOf(part: Part): CallRequest {
+  #finalCallRequest(part: Part): CallRequest {
     const { target, order } = part.action;
     const deadline = Math.max(this.#options.now() + ENDING_MS_MAX, part.controller.signal.aborted ? 0 : target + order.window_ms);
     return { ...part, deadline: () => deadline };
   }
 
-  #callOf({ action, agent, controller }: Part, waitingOn: AgentCall['waitingOn']): AgentCall {
+  #callArgument({ action, agent, controller }: Part, waitingOn: AgentCall['waitingOn']): AgentCall {
     const { operation, verb, payload } = action.order;
     return {
       agent,
       verb,
-      ...fieldsOf(payload),
+      ...payloadFields(payload),
       ...(action.hasT ? { at: action.target } : {}),
       idempotencyKey: operation,
       context: this.#options.columns.context[agent]!,
@@ -319,10 +319,10 @@ export class TwoPhase {
 
   #enqueue(queue: (() => void)[], call: () => void): void {
     queue.push(call);
-    if (!this.#isTurning) this.#turnSoon();
+    if (!this.#isTurning) this.#scheduleSlice();
   }
 
-  #turnSoon(): void {
+  #scheduleSlice(): void {
     const { soon, now } = this.#options;
     this.#isTurning = true;
     soon(() => {
@@ -331,7 +331,7 @@ export class TwoPhase {
         if (call === undefined) return void (this.#isTurning = false);
         call();
       }
-      this.#turnSoon();
+      this.#scheduleSlice();
     });
   }
 
@@ -370,14 +370,14 @@ export class TwoPhase {
       const answered = rows.filter(({ answer }) => answer !== '');
       if (answered.length > 0)
         onAnswers({ operation, agents: answered.map(({ part }) => part.agent), answers: answered.map(({ answer }) => answer) });
-      this.#sayOutcomes(
+      this.#reportOutcomes(
         action,
         rows.map(({ part }) => part),
       );
     }
   }
 
-  #sayOutcomes({ order: { operation, epoch }, to }: Action, parts: readonly Part[], more: Partial<mesh.Committed> = {}): void {
+  #reportOutcomes({ order: { operation, epoch }, to }: Action, parts: readonly Part[], more: Partial<mesh.Committed> = {}): void {
     const having = (outcome: Outcome): number[] => parts.flatMap(({ state, agent }) => (state === outcome ? [agent] : []));
     const data: mesh.Committed = {
       operation,

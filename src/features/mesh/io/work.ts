@@ -48,7 +48,7 @@ export interface AgentCall {
  * const agent: AgentProgram = ({ agent, text }) => `agent ${agent} got ${text}`;
  * export default agent;
  */
-export type AgentProgram = (asked: AgentCall) => unknown;
+export type AgentProgram = (call: AgentCall) => unknown;
 
 /**
  * The functions of a `work` module that acts at the target time, as named exports or as its default export. They handle broadcasts
@@ -92,16 +92,16 @@ export function usualMs(name: WorkName): readonly number[] | null {
   return name === 'none' ? PACE_MS.map(() => 1) : name === 'pace' ? PACE_MS : null;
 }
 
-export async function workOf(name: WorkName, classOf: (agent: number) => number, seed: string): Promise<Work> {
+export async function loadWork(name: WorkName, classOf: (agent: number) => number, seed: string): Promise<Work> {
   if (name === 'none') return { ms: () => 0, call: null };
   if (name === 'pace') {
     const random = seededRandom(seed);
     // A sum of four uniform draws approximates a standard normal distribution.
-    const bell = (): number => (random.unit() + random.unit() + random.unit() + random.unit() - 2) * 1.73;
+    const normal = (): number => (random.unit() + random.unit() + random.unit() + random.unit() - 2) * 1.73;
     return {
       ms: (agent, weight) => {
         const agentClass = classOf(agent);
-        return PACE_MS[agentClass]! * naturalExp(PACE_SPREAD[agentClass]! * bell()) * (1 + weight / 2);
+        return PACE_MS[agentClass]! * naturalExp(PACE_SPREAD[agentClass]! * normal()) * (1 + weight / 2);
       },
       call: null,
     };

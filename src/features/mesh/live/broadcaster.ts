@@ -6,8 +6,8 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import { type MeshStatus, HUMAN } from '../core/index.ts';
 import { nextContext, usualMs } from '../io/index.ts';
-import { type AgentSnapshot, keepSnapshot, keepSnapshotNow, readSnapshot } from '../backup.ts';
-import { Broadcasts } from '../broadcasts.ts';
+import { type AgentSnapshot, saveSnapshotSync, saveSnapshot, readSnapshot } from '../backup.ts';
+import { BroadcastHistory } from '../broadcasts.ts';
 import { stoppedAfter } from '../cascade.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';
@@ -22,7 +22,7 @@ export class Broadcaster {
   readonly #parts: MeshParts;
   readonly #operations: Operations;
   readonly #status: () => Promise<MeshStatus>;
-  #history = new Broadcasts();
+  #history = new BroadcastHistory();
   /** Broadcasts build on each other, so they and catch-ups run one at a time. */
   #queue: Promise<unknown> = Promise.resolve();
   /** Agents that could not be caught up. They are skipped until something changes. */
@@ -39,7 +39,7 @@ export class Broadcaster {
     this.#status = status;
   }
 
-  get history(): Broadcasts {
+  get history(): BroadcastHistory {
     return this.#history;
   }
 
@@ -47,7 +47,7 @@ export class Broadcaster {
     const { home, started, hosts, work } = this.#parts;
     const snapshot = readSnapshot(home, started);
     if (snapshot === null) return;
-    this.#history = new Broadcasts(snapshot.context, snapshot.said, snapshot.leftOut);
+    this.#history = new BroadcastHistory(snapshot.context, snapshot.said, snapshot.leftOut);
     // A module's memory ended with the process, so its agents get the retained broadcasts again.
     if (usualMs(work) !== null) hosts.columns.context.set(fromBase64(snapshot.contexts));
     hosts.columns.done.set(fromBase64(snapshot.done));
@@ -85,7 +85,7 @@ export class Broadcaster {
     if (this.#catchUpTimer !== null) clearTimeout(this.#catchUpTimer);
     if (this.#saveTimer !== null) clearTimeout(this.#saveTimer);
     await this.#saved;
-    keepSnapshot(home, started, this.snapshot());
+    saveSnapshotSync(home, started, this.snapshot());
   }
 
   get #size(): number {
@@ -95,26 +95,26 @@ export class Broadcaster {
   async #broadcast(text: string, options: AskOptions): Promise<Told> {
     await this.#deliverMissed(false);
     const before = this.#history.context;
-    const told = await this.#operations.run('sync', 'pipelined', { text, context: before }, options);
+    const outcome = await this.#operations.run('sync', 'pipelined', { text, context: before }, options);
     // Recipients commit at T even if a busy machine has not reported it yet, unless the operation was aborted before T.
-    const isVoid = told.result.phases.every(({ status }) => status === 'ABORTED');
-    if (told.picture === null || (isVoid && told.picture.committed === 0)) return told;
-    if ((isVoid && !told.timed) || stoppedAfter(told.result, options.strategy) !== null) {
+    const isAborted = outcome.result.phases.every(({ status }) => status === 'ABORTED');
+    if (outcome.picture === null || (isAborted && outcome.picture.committed === 0)) return outcome;
+    if ((isAborted && !outcome.timed) || stoppedAfter(outcome.result, options.strategy) !== null) {
       this.#rollBack(before, text);
-      return told;
+      return outcome;
     }
     this.#history = this.#history.and(text);
-    if (told.picture.conflicts > 0) await this.#deliverMissed();
+    if (outcome.picture.conflicts > 0) await this.#deliverMissed();
     else if (this.behind > 0) void this.catchUp(); // the caller does not wait for this
     this.#saveSoon();
-    return told;
+    return outcome;
   }
 
   /** Rolls back a broadcast that stopped part-way. */
   #rollBack(before: number, text: string): void {
     const { context } = this.#parts.hosts.columns;
-    const heard = nextContext(before, text);
-    for (let agent = 0; agent < this.#size; agent++) if (context[agent] === heard) context[agent] = before;
+    const after = nextContext(before, text);
+    for (let agent = 0; agent < this.#size; agent++) if (context[agent] === after) context[agent] = before;
   }
 
   /** Saves a snapshot within a second, which bounds what a crash loses. */
@@ -123,7 +123,7 @@ export class Broadcaster {
     this.#saveTimer ??= setTimeout(() => {
       this.#saveTimer = null;
       // A full disk is reported by the mesh's store.
-      this.#saved = keepSnapshotNow(home, started, this.snapshot()).catch(() => {});
+      this.#saved = saveSnapshot(home, started, this.snapshot()).catch(() => {});
     }, SAVE_DELAY_MS);
   }
 
@@ -173,15 +173,15 @@ export class Broadcaster {
     const reachable = this.#behind().filter((agent) => !this.#unreachable.has(agent));
     const behind = reachable.filter((agent) => !this.#parts.hosts.isBusy(agent));
     if (behind.length < reachable.length) this.#catchUpSoon();
-    const told = [...Map.groupBy(behind, (agent) => context[agent]!)].flatMap(([knows, agents]) => {
-      const missed = this.#history.missedBy(knows);
+    const replays = [...Map.groupBy(behind, (agent) => context[agent]!)].flatMap(([agentContext, agents]) => {
+      const missed = this.#history.missedBy(agentContext);
       if (missed === null) return [];
       const parts = Array.from({ length: Math.ceil(agents.length / mesh.ROWS_MAX) }, (_, part) =>
         agents.slice(part * mesh.ROWS_MAX, (part + 1) * mesh.ROWS_MAX),
       );
       return parts.map((part) => this.#operations.run('sync', 'parallel', { ...missed }, { where: { agents: part } }, CATCH_UP));
     });
-    await Promise.allSettled(told); // failures are retried with the next broadcast
+    await Promise.allSettled(replays); // failures are retried with the next broadcast
     for (const agent of behind) if (context[agent] !== this.#history.context) this.#unreachable.add(agent);
     if (behind.length > 0 && !this.#isClosed) this.#saveSoon();
   }

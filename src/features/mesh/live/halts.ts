@@ -6,7 +6,7 @@ import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import { type HaltWatch, watchHalts } from '../../../runtime/embedded/index.ts';
-import { agentsIn, coverageOf } from './targets.ts';
+import { agentsIn, targetMask } from './targets.ts';
 import type { MeshParts } from './start.ts';
 
 /** A halt lists at most this many interrupted agents by name. */
@@ -35,7 +35,7 @@ export class Halts {
 
   /** Obeys the orders in the halt record at `path`, such as `skein halt sector/7`. */
   watch(path: string): void {
-    const targetOf = (scope: string): string | null =>
+    const scopeToTarget = (scope: string): string | null =>
       scope === 'global' ? 'mesh' : /^(mesh|(sector|cluster|agent)\/\d+)$/.test(scope) ? scope : null;
     const orders = this.#orders;
     const apply = (action: 'freeze' | 'thaw', target: string): void => void this.#operate({ action, target }).catch(() => {}); // fails only during shutdown
@@ -47,7 +47,7 @@ export class Halts {
      * group.
      */
     const stop = (id: string, scope: string, isHalt: boolean): readonly string[] => {
-      const target = targetOf(scope);
+      const target = scopeToTarget(scope);
       const agents = target === null ? new Uint32Array(0) : agentsIn(this.#parts.places, target);
       if (target === null || agents.length === 0) return [];
       orders.set(id, { target, isHalt });
@@ -64,17 +64,17 @@ export class Halts {
       return [...(idle === 0 ? [] : [`${idle} agents of ${target}`]), ...names];
     };
     const release = (id: string): void => {
-      const over = orders.get(id);
-      if (over === undefined) return;
+      const ended = orders.get(id);
+      if (ended === undefined) return;
       orders.delete(id);
       const left = [...orders.values()];
-      const held = coverageOf(
+      const held = targetMask(
         this.#parts.places,
         left.flatMap(({ target, isHalt }) => (isHalt ? [target] : [])),
       );
-      apply('thaw', over.target);
+      apply('thaw', ended.target);
       for (const { target } of left) apply('freeze', target);
-      if (over.isHalt) hosts.release(agentsIn(this.#parts.places, over.target).filter((agent) => held[agent] === 0));
+      if (ended.isHalt) hosts.release(agentsIn(this.#parts.places, ended.target).filter((agent) => held[agent] === 0));
     };
     this.#halts = watchHalts(
       { path, who: 'mesh', scopes: ['mesh'] },

@@ -4,7 +4,7 @@
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../../core/kernel/index.ts';
-import { JOB_ROOM, type Job, type JobQuestion, type OnCallPerson } from '../core/index.ts';
+import { JOB_ACTOR, type Job, type JobQuery, type OnCallPerson } from '../core/index.ts';
 import type { AskOptions, WorkOptions, Told, Begun } from './types.ts';
 import { agentsIn } from './targets.ts';
 import type { MeshParts } from './start.ts';
@@ -41,8 +41,8 @@ export class Jobs {
       return { ...(await this.#operations.run('act', 'pipeline', { text }, { ...options, stages })), jobs: [] };
     const capability = options.capability ?? this.#parts.programs[0];
     const needs = capability === undefined ? {} : { capability };
-    const told = await this.#operations.run('act', 'direct', { text }, { ...options, ...needs });
-    return { ...told, jobs: await this.#startJobs(text, capability, told, options) };
+    const outcome = await this.#operations.run('act', 'direct', { text }, { ...options, ...needs });
+    return { ...outcome, jobs: await this.#startJobs(text, capability, outcome, options) };
   }
 
   async stageAfter(job: number): Promise<Begun | null> {
@@ -50,8 +50,8 @@ export class Jobs {
   }
 
   async consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
-    const told = await this.#ask(text, { sample: 1, ...options });
-    return { ...told, jobs: await this.#startJobs(text, options.capability, told, options) };
+    const outcome = await this.#ask(text, { sample: 1, ...options });
+    return { ...outcome, jobs: await this.#startJobs(text, options.capability, outcome, options) };
   }
 
   askPerson(text: string, capability: string, minutes: number = PERSON_MINUTES): Promise<Job | string> {
@@ -64,14 +64,14 @@ export class Jobs {
   }
 
   async finished(job: number): Promise<Job> {
-    const over = await this.#ended(job);
+    const ended = await this.#ended(job);
     const next = await this.stageAfter(job);
-    if (next === null) return over;
+    if (next === null) return ended;
     const { result, jobs } = next;
     if (jobs[0] !== undefined) return this.finished(jobs[0].job);
     return result.status === 'SUCCESS'
-      ? { ...over, answer: result.answers[0]?.answer ?? '' }
-      : { ...over, state: 'failed', answer: result.recommendation };
+      ? { ...ended, answer: result.answers[0]?.answer ?? '' }
+      : { ...ended, state: 'failed', answer: result.recommendation };
   }
 
   job(job: number): Promise<Job | null> {
@@ -105,16 +105,16 @@ export class Jobs {
 
   /** Runs one pipeline stage, and starts the next when its job is done. */
   async #stage(text: string, before: string, [capability, ...rest]: readonly string[], options: WorkOptions): Promise<Begun> {
-    const told = await this.delegate(before === '' ? text : `${text}\n\n${before}`, { ...options, capability: capability! });
-    if (rest.length === 0 || told.result.status !== 'SUCCESS') return told;
+    const outcome = await this.delegate(before === '' ? text : `${text}\n\n${before}`, { ...options, capability: capability! });
+    if (rest.length === 0 || outcome.result.status !== 'SUCCESS') return outcome;
     const next = (answer: string): Promise<Begun> => this.#stage(text, `${capability} said:\n${answer}`, rest, options);
-    const [job] = told.jobs;
-    if (job === undefined) return next(told.result.answers[0]?.answer ?? '');
+    const [job] = outcome.jobs;
+    if (job === undefined) return next(outcome.result.answers[0]?.answer ?? '');
     const after = this.#ended(job.job).then(({ state, answer }) => (state === 'done' ? next(answer) : null));
     after.catch(() => {}); // reported through `stageAfter`
     this.#stageAfter.set(job.job, after);
     if (this.#stageAfter.size > STAGES_KEPT) this.#stageAfter.delete(this.#stageAfter.keys().next().value!);
-    return told;
+    return outcome;
   }
 
   /** Starts a job for each agent that committed. */
@@ -126,24 +126,24 @@ export class Jobs {
   ): Promise<readonly Job[]> {
     if (picture === null || capability === undefined || !this.#parts.programs.includes(capability)) return [];
     const { clusterOf, sectorOf } = this.#parts.places.topology;
-    const begun: Job[] = [];
+    const started: Job[] = [];
     for (const agent of picture.agents) {
       const cluster = clusterOf[agent]!;
       const scopes = [`agent/${agent}`, `cluster/${cluster}`, `sector/${sectorOf[cluster]!}`];
       // oxlint-disable-next-line no-await-in-loop -- in their order
       const job = await this.#assign({ text, capability, agent, scopes, answer_by: Date.now() + timeoutMs });
       if (typeof job === 'string') continue;
-      begun.push(job);
+      started.push(job);
       // The host's next heartbeat reports the agent as busy, so routing prefers others.
       const { depth } = this.#parts.hosts.columns;
       depth[agent]! += 1;
       void this.#parts.jobs.of(job.job).then(() => (depth[agent] = Math.max(0, depth[agent]! - 1)));
     }
-    return begun;
+    return started;
   }
 
-  async #assign(said: Omit<mesh.Assign, 'by' | 'offset_min'>): Promise<Job | string> {
-    const assign = { ...said, text: said.text.slice(0, 4_096), by: 'operator', offset_min: offsetMinutes() };
+  async #assign(request: Omit<mesh.Assign, 'by' | 'offset_min'>): Promise<Job | string> {
+    const assign = { ...request, text: request.text.slice(0, 4_096), by: 'operator', offset_min: offsetMinutes() };
     const done = (await this.#parts.root.say(mesh.AssignIntent, assign)) as
       | { readonly job: number }
       | { readonly refused: string };
@@ -157,8 +157,8 @@ export class Jobs {
     return now.ended_at === null ? end : now;
   }
 
-  #query<A>(question: JobQuestion): Promise<A> {
-    return this.#parts.root.ask(JOB_ROOM, question) as Promise<A>;
+  #query<A>(question: JobQuery): Promise<A> {
+    return this.#parts.root.ask(JOB_ACTOR, question) as Promise<A>;
   }
 }
 

@@ -5,7 +5,7 @@ import { readEntries, type Readiness } from '../../../runtime/embedded/index.ts'
 import type { OperationEntry } from '../kpis.ts';
 import type { SectorHealth } from './types.ts';
 
-export function readinessOf(sectors: readonly SectorHealth[], alerts: OpenHost['alerts']): Readiness {
+export function meshReadiness(sectors: readonly SectorHealth[], alerts: OpenHost['alerts']): Readiness {
   if (sectors.every(({ isFrozen }) => isFrozen)) return { status: 'not-ready', reasons: ['the whole mesh is frozen'] };
   const frozen = sectors.flatMap(({ isFrozen }, sector) => (isFrozen ? [`sector/${sector} is frozen`] : []));
   const lost = sectors.flatMap(({ permille }, sector) =>
@@ -17,12 +17,12 @@ export function readinessOf(sectors: readonly SectorHealth[], alerts: OpenHost['
 
 export function readOperations(store: string): readonly OperationEntry[] {
   return readEntries(store).flatMap(({ body }): OperationEntry[] => {
-    const said = body === null ? null : (JSON.parse(fromUtf8(body) ?? 'null') as Partial<OperationEntry> | null);
-    return isOperation(said) ? [said] : [];
+    const entry = body === null ? null : (JSON.parse(fromUtf8(body) ?? 'null') as Partial<OperationEntry> | null);
+    return isOperation(entry) ? [entry] : [];
   });
 }
 
 /** Distinguishes operation entries from the other kinds of ledger entry. */
-function isOperation(said: Partial<OperationEntry> | null): said is OperationEntry {
-  return said?.operation !== undefined && said.invited !== undefined && said.missed !== undefined;
+function isOperation(entry: Partial<OperationEntry> | null): entry is OperationEntry {
+  return entry?.operation !== undefined && entry.invited !== undefined && entry.missed !== undefined;
 }

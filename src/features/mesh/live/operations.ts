@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import { mesh } from '../../../core/contracts/index.ts';
 import { ClosedError, type Json, TIMER_MS_MAX, TimeoutError } from '../../../core/kernel/index.ts';
-import { HORIZON_MS, strategyOf } from '../core/index.ts';
+import { HORIZON_MS, resolveStrategy } from '../core/index.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';
-import { timingOf } from './timing.ts';
+import { operationTiming } from './timing.ts';
 
 /** Every operation reports a result within this time, whatever happens to it. */
 const RESULT_MS_MAX = 60_000;
@@ -24,16 +24,16 @@ export class Operations {
 
   async run(
     verb: mesh.Begin['verb'],
-    usual: mesh.Begin['strategy'],
+    defaultStrategy: mesh.Begin['strategy'],
     payload: Readonly<Record<string, Json>>,
     options: AskOptions & { readonly stages?: readonly string[] },
     name: string = verb,
   ): Promise<Told> {
-    const { strategy = usual, stages, where, capability, priority, at, approvedBy, lateCost } = options;
+    const { strategy = defaultStrategy, stages, where, capability, priority, at, approvedBy, lateCost } = options;
     const { root, hosts, waiting, answers, failed, picture } = this.#parts;
     // Agents that catch up on a broadcast need no new decision.
     const module = name === CATCH_UP && hosts.module !== null ? { twoPhase: false } : hosts.module;
-    const timing = timingOf(module, verb, usual, options);
+    const timing = operationTiming(module, verb, defaultStrategy, options);
     const operation = `${name}-${randomBytes(6).toString('hex')}`;
     const { promise, resolve } = Promise.withResolvers<mesh.Result>();
     waiting.set(operation, resolve);
@@ -46,7 +46,7 @@ export class Operations {
         timer.reject(error);
       }
     });
-    const phases = stages?.length ?? strategyOf({ strategy })?.phases.length ?? 1; // the contract rejects an unknown strategy
+    const phases = stages?.length ?? resolveStrategy({ strategy })?.phases.length ?? 1; // the contract rejects an unknown strategy
     const within = RESULT_MS_MAX + untilT(at) + phases * ((timing.window_ms ?? 0) + (timing.timeout_ms ?? 0));
     const timeout = setTimeout(
       () =>

@@ -4,7 +4,7 @@ import {
   checkOptions,
   InvalidOptionError,
   is,
-  messageOf,
+  errorMessage,
   type OptionRule,
   type OptionRules,
 } from '../../../core/kernel/index.ts';
@@ -93,7 +93,7 @@ export function checkOperation(method: string, text: unknown, options: unknown):
   try {
     json = JSON.stringify(data);
   } catch (error) {
-    reject(`data must be a JSON value: ${messageOf(error)}`);
+    reject(`data must be a JSON value: ${errorMessage(error)}`);
   }
   if (json === undefined) reject('data must be a JSON value');
 }

@@ -11,15 +11,15 @@ import {
   AGENTS_MAX,
   CLASSES,
   type MeshLayout,
-  MeshRoom,
-  mixOf,
+  MeshActor,
+  defaultClassCounts,
   MODULE_FAULT,
-  Places,
+  MeshPlacement,
   type Shape,
   SHAPE,
-  JOB_ROOM,
+  JOB_ACTOR,
   type Job,
-  JobRoom,
+  JobActor,
   SKILLS,
 } from '../core/index.ts';
 import { AgentHosts, meshAddress, MESH_REALM, meshHostName, usualMs, type WorkName } from '../io/index.ts';
@@ -29,7 +29,7 @@ import { storeDirectory } from '../../../platform/mesh-store-path.ts';
 import { MeshPrograms } from '../programs.ts';
 import { RootCost } from '../root-cost.ts';
 import { machineLoad } from '../report.ts';
-import { Observed, Picture } from '../picture.ts';
+import { MonitoredActor, MeshMonitor } from '../picture.ts';
 import { Answers } from './answers.ts';
 import type { MeshOptions } from './types.ts';
 
@@ -42,8 +42,8 @@ const FORWARD_MS = 30;
 export interface MeshParts {
   readonly root: OpenHost;
   readonly hosts: AgentHosts;
-  readonly places: Places;
-  readonly picture: Picture;
+  readonly places: MeshPlacement;
+  readonly picture: MeshMonitor;
   readonly counters: Metrics;
   readonly waiting: Map<string, (result: mesh.Result) => void>;
   readonly answers: Answers;
@@ -66,12 +66,12 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   setFlagsFromString('--heap-growing-percent=300');
   // Each mesh size has its own store, because agent numbers do not carry over.
   const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-mesh-'));
-  const shape = shapeOf(agents);
+  const shape = shapeForAgents(agents);
   const me = meshAddress(0);
   const usual = usualMs(work) ?? usualMs('none')!; // a module's time is learned from its real calls
   const layout: MeshLayout = {
     shape,
-    classCounts: mixOf(agents),
+    classCounts: defaultClassCounts(agents),
     root: me,
     regions: [me],
     treeMs: treeMs(),
@@ -79,7 +79,7 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     expected: { forwardMs: usual.map(() => FORWARD_MS), serviceMs: usual },
     hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
   };
-  const places = new Places(layout);
+  const places = new MeshPlacement(layout);
   // The actor has its own topology. This shared copy of the agents' classes follows the same growth records.
   const classOf = new Uint8Array(new SharedArrayBuffer(AGENTS_MAX));
   classOf.set(places.topology.classOf.subarray(0, agents));
@@ -100,12 +100,12 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     },
     onEnded({ host, why, agent }) {
       counters.measure('skein_mesh_host_restarts_total', 1);
-      const said: mesh.HostEnded = { host, why: why.slice(0, 500), ...(agent === null ? {} : { agent }) };
-      root?.say(mesh.HostEndedEvent, said).catch(() => {}); // fails only during shutdown
+      const event: mesh.HostEnded = { host, why: why.slice(0, 500), ...(agent === null ? {} : { agent }) };
+      root?.say(mesh.HostEndedEvent, event).catch(() => {}); // fails only during shutdown
     },
   });
   const waiting = new Map<string, (result: mesh.Result) => void>();
-  const picture = new Picture(places);
+  const picture = new MeshMonitor(places);
   const cost = new RootCost();
   const wholeAnswer = (phase: string): string | null => {
     hosts.flushAnswers();
@@ -133,10 +133,10 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
       bus: hosts.bus,
       home,
       directory: storeDirectory(home, agents),
-      rooms: [() => new Observed(new MeshRoom({ layout, me, plan: cost.plan, stageAnswer }), picture, cost), () => new JobRoom()],
+      rooms: [() => new MonitoredActor(new MeshActor({ layout, me, plan: cost.plan, stageAnswer }), picture, cost), () => new JobActor()],
       activities: running.activities,
       // Permit the job activities, because the user named these programs when starting the mesh.
-      rules: [{ kind: 'effect', name: `${JOB_ROOM}.*` }],
+      rules: [{ kind: 'effect', name: `${JOB_ACTOR}.*` }],
       scopes: [MESH],
       telemetry: counters,
       onAlert({ severity, state, detail }) {
@@ -193,7 +193,7 @@ function treeMs(): number {
  * Returns a shape with sectors of ten clusters of 30 agents. It has at least two sectors, because each cluster needs a backup
  * sector.
  */
-function shapeOf(agents: number): Shape {
+function shapeForAgents(agents: number): Shape {
   if (agents === 30_000) return SHAPE;
   const { clustersPerSector, agentsPerCluster } = SHAPE;
   return {

@@ -20,32 +20,32 @@ const HEDGE_BUDGET = 0.1;
 type Timing = Pick<mesh.Begin, 'timing' | 'window_ms' | 'timeout_ms' | 'grace_ms' | 'hedge' | 'quorum'>;
 
 /** `module` is null for synthetic agents. The third argument is the calling method's default strategy. */
-export function timingOf(
+export function operationTiming(
   module: { readonly twoPhase: boolean } | null,
-  verb: mesh.Begin['verb'],
-  usual: mesh.Begin['strategy'],
+  command: mesh.Begin['verb'],
+  defaultStrategy: mesh.Begin['strategy'],
   options: AskOptions,
 ): Timing {
   const { at, windowMs, timeoutMs, minutes, quorum, hedge = false } = options;
-  const isTask = usual === 'direct' || usual === 'pipeline';
+  const isTask = defaultStrategy === 'direct' || defaultStrategy === 'pipeline';
   const limit = timeoutMs ?? (minutes === undefined ? undefined : taskMs(minutes));
   // Parallel operations use the standard window unless the caller chose the strategy.
-  const standard = options.strategy === undefined && usual === 'parallel' ? WINDOW_MS : undefined;
+  const standard = options.strategy === undefined && defaultStrategy === 'parallel' ? WINDOW_MS : undefined;
   const window = windowMs ?? (isTask ? (limit ?? taskMs()) : standard);
   const timed: Timing = {
     ...(window === undefined ? {} : { window_ms: window }),
     ...(quorum === undefined ? {} : { quorum: typeof quorum === 'number' ? { ppm: Math.floor(1e6 * quorum + 1e-6) } : quorum }),
   };
   if (module === null) return timed;
-  if (module.twoPhase && verb !== 'observe' && (!isTask || at !== undefined))
+  if (module.twoPhase && command !== 'observe' && (!isTask || at !== undefined))
     return { ...timed, hedge: 0, timing: at === undefined ? 'decided-open' : 'decided', timeout_ms: limit ?? PREPARE_MS };
   if (at !== undefined) return { ...timed, hedge: 0 };
   const budget = hedge === false ? 0 : hedge === true ? HEDGE_BUDGET : (hedge.budget ?? HEDGE_BUDGET);
-  const grace = quorum === undefined ? (limit === undefined ? (GRACE_MS[verb] ?? GRACE_MS_MIN) : undefined) : 0;
+  const grace = quorum === undefined ? (limit === undefined ? (GRACE_MS[command] ?? GRACE_MS_MIN) : undefined) : 0;
   return {
     ...timed,
     timing: 'at-once',
-    window_ms: isTask ? window! : (limit ?? Math.max(windowMs ?? 0, verb === 'observe' ? QUESTION_MS : FAN_OUT_MS)),
+    window_ms: isTask ? window! : (limit ?? Math.max(windowMs ?? 0, command === 'observe' ? QUESTION_MS : FAN_OUT_MS)),
     hedge: Math.floor(1_000 * budget),
     ...(grace === undefined ? {} : { grace_ms: grace }),
   };

@@ -1,5 +1,5 @@
 /** The steps between starting a mesh and using it: wait for the hosts, measure the agents, wait until routing can use the result. */
-import type { MeshQuestion, MeshStatus, Places, Routed } from '../core/index.ts';
+import type { MeshQuery, MeshStatus, MeshPlacement, RouteResult } from '../core/index.ts';
 import { MEASURE } from '../kpis.ts';
 import { SETTLED_MS_MAX } from './broadcaster.ts';
 import type { Operations } from './operations.ts';
@@ -14,7 +14,7 @@ const COLD_ROUNDS = 2;
 const COLD_MS = 200;
 const COLD_AGENT_MS = 0.015;
 
-export async function untilAllReported(status: () => Promise<MeshStatus>, places: Places): Promise<void> {
+export async function untilAllReported(status: () => Promise<MeshStatus>, places: MeshPlacement): Promise<void> {
   for (const until = performance.now() + GATHERED_MS_MAX; performance.now() < until;) {
     // oxlint-disable-next-line no-await-in-loop -- polling
     const { active, degraded, quarantined, mode } = await status();
@@ -27,7 +27,7 @@ export async function untilAllReported(status: () => Promise<MeshStatus>, places
 /** Runs rounds of latency measurements. `module` says whether they call the user's module, and is null for synthetic agents. */
 export async function measureAgents(
   operations: Operations,
-  places: Places,
+  places: MeshPlacement,
   rounds: number,
   module: 'called' | 'skipped' | null,
 ): Promise<void> {
@@ -40,8 +40,8 @@ export async function measureAgents(
   }
 }
 
-export async function untilRoutable(ask: (question: MeshQuestion) => Promise<Routed>): Promise<void> {
-  const route: MeshQuestion = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
+export async function untilRoutable(ask: (question: MeshQuery) => Promise<RouteResult>): Promise<void> {
+  const route: MeshQuery = { ask: 'route', needs: [{ capability: 'routing' }], limit: 1, now: Date.now() };
   for (const until = performance.now() + SETTLED_MS_MAX; performance.now() < until;) {
     // oxlint-disable-next-line no-await-in-loop -- polling
     const found = await ask(route);

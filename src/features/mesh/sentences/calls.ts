@@ -6,7 +6,7 @@ import type { TObject, TProperties } from 'typebox';
 import { Type } from '../../../core/protocol/schema.ts';
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 
-interface CallOf<Tool, Input = object> {
+interface ToolCall<Tool, Input = object> {
   readonly tool: Tool;
   readonly input: Input;
 }
@@ -17,16 +17,16 @@ export interface Scope {
 }
 
 export type ReadCall =
-  | CallOf<'status' | 'stuck' | 'conflicts', Partial<Scope>>
-  | CallOf<'recent', { readonly minutes: number }>
-  | CallOf<'slowest' | 'incidents' | 'jobs' | 'on_call' | 'last_broadcast' | 'kpis' | 'daily', { readonly targets?: never }>;
+  | ToolCall<'status' | 'stuck' | 'conflicts', Partial<Scope>>
+  | ToolCall<'recent', { readonly minutes: number }>
+  | ToolCall<'slowest' | 'incidents' | 'jobs' | 'on_call' | 'last_broadcast' | 'kpis' | 'daily', { readonly targets?: never }>;
 export type ChangeCall =
-  | CallOf<'heal' | 'freeze' | 'thaw' | 'route_around', Scope>
-  | CallOf<'broadcast', { readonly target: string; readonly text: string }>
-  | CallOf<'add', { readonly count: number; readonly class?: string }>
-  | CallOf<'exclude' | 'include', { readonly class: string; readonly capability: string }>
-  | CallOf<'cancel_job', { readonly job: number }>
-  | CallOf<'calibrate'>;
+  | ToolCall<'heal' | 'freeze' | 'thaw' | 'route_around', Scope>
+  | ToolCall<'broadcast', { readonly target: string; readonly text: string }>
+  | ToolCall<'add', { readonly count: number; readonly class?: string }>
+  | ToolCall<'exclude' | 'include', { readonly class: string; readonly capability: string }>
+  | ToolCall<'cancel_job', { readonly job: number }>
+  | ToolCall<'calibrate'>;
 export type Call = ReadCall | ChangeCall;
 
 /** Each target is planned on its own, so their number is bounded. */

@@ -60,9 +60,9 @@ function parseClauses(text: string, failed: Set<number>): readonly Call[] | null
     const others = first === null ? null : parseClauses(text.slice(start), failed);
     if (others !== null) return [first!, ...others];
   }
-  const told = matchUnquoted(text);
-  if (told !== null && !QUALIFIER.test(told.input.text) && splits.every(([, start]) => !parseClauses(text.slice(start), failed)))
-    return [told];
+  const broadcast = matchUnquoted(text);
+  if (broadcast !== null && !QUALIFIER.test(broadcast.input.text) && splits.every(([, start]) => !parseClauses(text.slice(start), failed)))
+    return [broadcast];
   failed.add(text.length);
   return null;
 }

@@ -2,12 +2,12 @@
  * Has a language model translate an operator's sentence to a mesh into tool calls. The model gets only the sentence and the
  * tools, and no data about the mesh.
  */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { chooseModel, NO_WISH } from '../../run/adapters/agents/model/choice.ts';
+import { chooseModel, DEFAULT_MODEL_OPTIONS } from '../../run/adapters/agents/model/choice.ts';
 import { askModelOnce } from '../../run/adapters/agents/model/single-turn.ts';
-import type { DeskRequest } from '../commands/types.ts';
+import type { MeshCommandRequest } from '../commands/types.ts';
 import { TOOLS } from './calls.ts';
 import { parseSentence } from './grammar.ts';
 
@@ -34,16 +34,16 @@ export async function translateSentence(
   text: string,
   { model: name, baseUrl, apiKeyEnv }: SentenceModel,
   from: { readonly cwd: string; readonly env: Readonly<Record<string, string | undefined>> },
-): Promise<Outcome<DeskRequest>> {
+): Promise<Outcome<MeshCommandRequest>> {
   if (['yes', 'no'].includes(parseSentence(text).kind)) return { ok: true, value: { verb: 'say', text } };
-  const wish = { ...NO_WISH, baseUrl: baseUrl ?? (from.env['SKEIN_MODEL_BASE_URL'] || null), apiKeyEnv: apiKeyEnv ?? null };
-  const chosen = chooseModel(name, `model:${name}`, wish, from);
+  const modelOptions = { ...DEFAULT_MODEL_OPTIONS, baseUrl: baseUrl ?? (from.env['SKEIN_MODEL_BASE_URL'] || null), apiKeyEnv: apiKeyEnv ?? null };
+  const chosen = chooseModel(name, `model:${name}`, modelOptions, from);
   if (!chosen.ok) {
     const next = chosen.next.replace('--agent model:', '--model ').replace('example model:', 'example ');
     return refuse(chosen.kind === 'missing' ? 'missing' : 'usage', chosen.what.replace(/^agent/, 'model'), [], next);
   }
   const key = from.env[chosen.model.keyFrom] ?? '';
-  const withoutKey = (words: string): string => (key.length < KEY_LENGTH_MIN ? words : words.replaceAll(key, '[key]'));
+  const withoutKey = (message: string): string => (key.length < KEY_LENGTH_MIN ? message : message.replaceAll(key, '[key]'));
   const failed = (why: string): Outcome<never> =>
     refuse('refused', `the model ${name} failed: ${withoutKey(why)}`, [], 'say it again, or without the model: --model none');
   const tools = Object.entries(TOOLS).map(([tool, input]) => [tool, { says: Reflect.get(input, 'description'), input }]);
@@ -59,6 +59,6 @@ export async function translateSentence(
     const calls = answer.calls.map(({ tool, input }) => ({ tool, input }));
     return { ok: true, value: { verb: 'say', text, calls, ...(calls.length === 0 ? { reason: withoutKey(answer.text) } : {}) } };
   } catch (error) {
-    return failed(messageOf(error));
+    return failed(errorMessage(error));
   }
 }

@@ -2,13 +2,13 @@
  * Turns a tool call from an operator's sentence that would change the mesh into a plan: its description (`says`), and the action
  * that runs once the operator confirms.
  */
-import type { DeskAnswer, DeskRequest, Line } from '../commands/types.ts';
-import { count, many } from '../format.ts';
+import type { MeshCommandReply, MeshCommandRequest, Line } from '../commands/types.ts';
+import { count, pluralize } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
 import type { ChangeCall } from './calls.ts';
-import { listTargets, resolveTargets, type Topic, Unclear } from './references.ts';
+import { listTargets, resolveTargets, type Topic, UnclearSentenceError } from './references.ts';
 
-export type Run = (request: DeskRequest) => Promise<DeskAnswer>;
+export type Run = (request: MeshCommandRequest) => Promise<MeshCommandReply>;
 
 export interface Plan {
   readonly says: string;
@@ -19,12 +19,12 @@ export interface Plan {
   readonly loosens?: boolean;
   /** True if there is nothing to change, so that it needs no confirmation. */
   readonly isEmpty?: boolean;
-  act(): Promise<DeskAnswer>;
+  act(): Promise<MeshCommandReply>;
 }
 
 /** Runs the steps in order, and stops at the first that fails. */
-export async function inOrder(steps: readonly (() => Promise<DeskAnswer>)[]): Promise<DeskAnswer> {
-  const answers: DeskAnswer[] = [];
+export async function inOrder(steps: readonly (() => Promise<MeshCommandReply>)[]): Promise<MeshCommandReply> {
+  const answers: MeshCommandReply[] = [];
   for (const step of steps) {
     // oxlint-disable-next-line no-await-in-loop -- a step may depend on the one before
     answers.push(await step());
@@ -32,7 +32,7 @@ export async function inOrder(steps: readonly (() => Promise<DeskAnswer>)[]): Pr
   }
   const skipped = steps.length - answers.length;
   const says: Line[] = answers.flatMap((answer) => answer.says);
-  if (skipped > 0) says.push({ text: `skipped ${many(skipped, 'further step')}`, tone: 'conflict' });
+  if (skipped > 0) says.push({ text: `skipped ${pluralize(skipped, 'further step')}`, tone: 'conflict' });
   const data = steps.length === 1 ? answers[0]!.data : answers.map((answer) => answer.data ?? null);
   return { ...answers.at(-1)!, says, ...(data === undefined ? {} : { data }) };
 }
@@ -59,22 +59,22 @@ export class Planner {
         const targets = resolveTargets(this.#mesh, topic, call.input);
         const requests = targets.map((target) => ({ verb: call.tool, target }));
         const plans = await this.#dryRun(requests);
-        const several = (): string => `${call.tool} ${listTargets(targets)}: ${many(this.#count(targets), 'agent')}`;
+        const several = (): string => `${call.tool} ${listTargets(targets)}: ${pluralize(this.#count(targets), 'agent')}`;
         const says = targets.length === 1 ? (plans[0] ?? '') : several();
         return { ...this.commands(says, requests, targets), loosens: call.tool === 'thaw', isEmpty: plans.length === 0 };
       }
       case 'route_around': {
         const targets = resolveTargets(this.#mesh, topic, call.input);
-        if (targets.includes('mesh')) throw new Unclear('name the agent, cluster or sector to route around');
+        if (targets.includes('mesh')) throw new UnclearSentenceError('name the agent, cluster or sector to route around');
         return this.routeAround(targets);
       }
       case 'broadcast': {
         const { text } = call.input;
         const targets = resolveTargets(this.#mesh, topic, { targets: [call.input.target] });
-        if (targets.length > 1) throw new Unclear(`a broadcast takes one target, not ${listTargets(targets)}`);
+        if (targets.length > 1) throw new UnclearSentenceError(`a broadcast takes one target, not ${listTargets(targets)}`);
         const target = targets[0]!;
         if (target === 'mesh') return this.commands(`tell all agents "${text}"`, [{ verb: 'broadcast', text }], targets);
-        const says = `tell ${target} (${many(this.#count(targets), 'agent')}) "${text}"`;
+        const says = `tell ${target} (${pluralize(this.#count(targets), 'agent')}) "${text}"`;
         return this.commands(says, [{ verb: 'broadcast', text, target }], targets);
       }
       case 'add':
@@ -87,7 +87,7 @@ export class Planner {
       case 'cancel_job': {
         const { job } = call.input;
         const found = await this.#mesh.job(job);
-        if (found === null) throw new Unclear(`job ${job} does not exist`);
+        if (found === null) throw new UnclearSentenceError(`job ${job} does not exist`);
         return this.commands(`cancel job ${job}: ${found.text.split('\n')[0]}`, [{ verb: 'cancel', job }], []);
       }
       case 'calibrate':
@@ -99,8 +99,8 @@ export class Planner {
     }
   }
 
-  commands(says: string, requests: readonly DeskRequest[], targets: readonly string[]): Plan {
-    const act = (): Promise<DeskAnswer> => inOrder(requests.map((request) => () => this.#run(request)));
+  commands(says: string, requests: readonly MeshCommandRequest[], targets: readonly string[]): Plan {
+    const act = (): Promise<MeshCommandReply> => inOrder(requests.map((request) => () => this.#run(request)));
     return { says, key: JSON.stringify(requests), targets, act };
   }
 
@@ -108,8 +108,8 @@ export class Planner {
     const agents = this.#count(targets);
     const named = listTargets(targets);
     const own = agents === 1 ? 'which gets no work until it is' : 'which get no work until they are';
-    const who = targets.length === agents ? own : `whose ${count(agents)} agents get no work until they are`;
-    const act = async (): Promise<DeskAnswer> => {
+    const affected = targets.length === agents ? own : `whose ${count(agents)} agents get no work until they are`;
+    const act = async (): Promise<MeshCommandReply> => {
       await Promise.all(targets.map((target) => this.#mesh.operate({ action: 'route-around', target })));
       return {
         ok: true,
@@ -118,12 +118,12 @@ export class Planner {
         next: `skein heal ${targets.length === 1 ? targets[0]! : 'mesh'}`,
       };
     };
-    return { says: `route around ${named}, ${who} healed`, key: `route around ${targets.join()}`, targets, act };
+    return { says: `route around ${named}, ${affected} healed`, key: `route around ${targets.join()}`, targets, act };
   }
 
   /** Returns a plan that cancels the jobs and delegates them again, avoiding their agents. */
   reassign(jobs: readonly number[]): Plan {
-    const one = async (number: number): Promise<DeskAnswer> => {
+    const one = async (number: number): Promise<MeshCommandReply> => {
       const job = await this.#mesh.job(number);
       if (job?.agent == null || job.ended_at !== null) return { ok: false, says: [{ text: `job ${number} has already ended` }] };
       await this.#mesh.cancel(number);
@@ -131,8 +131,8 @@ export class Planner {
       await this.#mesh.operate({ action: 'route-around', target: `agent/${job.agent}` });
       return this.#run({ verb: 'delegate', text: job.text, capability: job.capability });
     };
-    const act = async (): Promise<DeskAnswer> => {
-      const answers: DeskAnswer[] = [];
+    const act = async (): Promise<MeshCommandReply> => {
+      const answers: MeshCommandReply[] = [];
       // oxlint-disable-next-line no-await-in-loop -- each is routed after the previous agent was excluded
       for (const job of jobs) answers.push(await one(job));
       return { ok: answers.some(({ ok }) => ok), says: answers.flatMap(({ says }) => says), next: 'skein mesh jobs' };
@@ -141,16 +141,16 @@ export class Planner {
     return { says, key: says, targets: [], act };
   }
 
-  async #single(request: DeskRequest, loosens: boolean): Promise<Plan> {
+  async #single(request: MeshCommandRequest, loosens: boolean): Promise<Plan> {
     const [says = ''] = await this.#dryRun([request]);
     return { ...this.commands(says, [request], []), loosens };
   }
 
   /** Returns the descriptions of the requests that would change something. */
-  async #dryRun(requests: readonly DeskRequest[]): Promise<readonly string[]> {
+  async #dryRun(requests: readonly MeshCommandRequest[]): Promise<readonly string[]> {
     const plans = await Promise.all(requests.map((request) => this.#run({ ...request, plan: true })));
     const rejected = plans.find(({ ok }) => !ok);
-    if (rejected !== undefined) throw new Unclear(rejected.says[0]!.text);
+    if (rejected !== undefined) throw new UnclearSentenceError(rejected.says[0]!.text);
     return plans.flatMap(({ says }) => says.map(({ text }) => text));
   }
 
@@ -159,7 +159,7 @@ export class Planner {
     const agents = new Set<number>();
     for (const target of targets) {
       const own = this.#mesh.agentsOf(target);
-      if (own.length === 0) throw new Unclear(`${target} does not exist in this mesh`);
+      if (own.length === 0) throw new UnclearSentenceError(`${target} does not exist in this mesh`);
       for (const agent of own) agents.add(agent);
     }
     return agents.size;

@@ -6,7 +6,7 @@ import type { LiveMesh } from '../live-mesh.ts';
 import { type Scope, TARGETS_MAX } from './calls.ts';
 
 /** Thrown for a sentence that cannot be carried out as stated. */
-export class Unclear extends Error {}
+export class UnclearSentenceError extends Error {}
 
 /** The subject of the previous answer, and the agents that it named. */
 export interface Topic {
@@ -22,26 +22,26 @@ export const NO_TOPIC: Topic = { targets: [], agents: [] };
  * @throws Unclear if a pronoun is ambiguous or an exception is invalid.
  */
 export function resolveTargets(mesh: LiveMesh, topic: Topic, { targets, except }: Scope): readonly string[] {
-  const expand = (names: readonly string[]): string[] => [...new Set(names.flatMap((name) => referentsOf(name, topic)))];
+  const expand = (names: readonly string[]): string[] => [...new Set(names.flatMap((name) => resolvePronoun(name, topic)))];
   const chosen = expand(targets);
   if (except === undefined) return chosen;
   const spared = expand(except);
   const all = chosen.includes('mesh') ? mesh.sectors.map((_, sector) => `sector/${sector}`) : chosen;
   if (![...all, ...spared].every((target) => target.startsWith('sector/')))
-    throw new Unclear('only whole sectors can be excepted, from the mesh or from other sectors');
+    throw new UnclearSentenceError('only whole sectors can be excepted, from the mesh or from other sectors');
   const stray = spared.find((target) => !all.includes(target));
-  if (stray !== undefined) throw new Unclear(`the exception ${stray} is not part of ${listTargets(chosen)}`);
+  if (stray !== undefined) throw new UnclearSentenceError(`the exception ${stray} is not part of ${listTargets(chosen)}`);
   const left = all.filter((target) => !spared.includes(target));
-  if (left.length === 0) throw new Unclear('the exceptions leave no target');
-  if (left.length > TARGETS_MAX) throw new Unclear(`that leaves ${left.length} sectors; a sentence can name ${TARGETS_MAX}`);
+  if (left.length === 0) throw new UnclearSentenceError('the exceptions leave no target');
+  if (left.length > TARGETS_MAX) throw new UnclearSentenceError(`that leaves ${left.length} sectors; a sentence can name ${TARGETS_MAX}`);
   return left;
 }
 
-function referentsOf(name: string, { targets, agents }: Topic): readonly string[] {
+function resolvePronoun(name: string, { targets, agents }: Topic): readonly string[] {
   if (name !== 'it' && name !== 'them') return [name];
   if (name === 'them' && agents.length > 0) return agents.map((agent) => `agent/${agent}`);
   if (targets.length === 1 || (name === 'them' && targets.length > 1)) return targets;
-  throw new Unclear(`it is not clear what "${name}" refers to; name a sector, a cluster or an agent`);
+  throw new UnclearSentenceError(`it is not clear what "${name}" refers to; name a sector, a cluster or an agent`);
 }
 
 /** Names every target, with runs of three or more shortened: `sector/0, sector/2 to sector/99`. */

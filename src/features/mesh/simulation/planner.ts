@@ -7,18 +7,18 @@ import {
   criticalTau,
   Estimator,
   HUMAN,
-  mixOf,
+  defaultClassCounts,
   type Observation,
   planArrival,
   Registry,
-  SEED_SERVICE_MS,
+  BASELINE_SERVICE_MS,
   type Shape,
   SUBSTITUTED,
   TAUS,
   Topology,
-  winnerOf,
+  hedgeWinner,
 } from '../core/index.ts';
-import { type Draw, Truth, TRUTH } from './truth.ts';
+import { type Draw, LatencyModel, LATENCY_MODEL } from './truth.ts';
 
 /** The quantile used for leads. Being late delays the other agents, so it costs 32 times as much as waiting while ready. */
 export const TAU: number = criticalTau(32, 1);
@@ -52,7 +52,7 @@ export class PlannerRounds {
   readonly topology: Topology;
   readonly registry: Registry;
   readonly estimator: Estimator;
-  readonly truth: Truth;
+  readonly truth: LatencyModel;
   /** The predictions that held, by class and quantile. `predicted` counts all predictions by class. */
   readonly covered: Float64Array = new Float64Array(6 * TAUS.length);
   readonly predicted: Float64Array = new Float64Array(6);
@@ -62,10 +62,10 @@ export class PlannerRounds {
 
   constructor(shape: Shape, seed: string) {
     const { sectors, clustersPerSector, agentsPerCluster } = shape;
-    this.topology = new Topology(shape, mixOf(sectors * clustersPerSector * agentsPerCluster));
+    this.topology = new Topology(shape, defaultClassCounts(sectors * clustersPerSector * agentsPerCluster));
     this.registry = new Registry(this.topology);
     this.estimator = new Estimator(this.registry);
-    this.truth = new Truth(this.topology, seed);
+    this.truth = new LatencyModel(this.topology, seed);
     this.#jitterMs = new Float32Array(this.topology.agents);
   }
 
@@ -78,7 +78,7 @@ export class PlannerRounds {
       if (classOf[agent] === HUMAN) continue;
       if (truth.isKnownDown(agent)) {
         if (registry.state[agent]! <= 1) registry.setState(agent, 'offline');
-      } else registry.heard(agent, now - truth.toldAgeMs[agent]!, truth.toldDepth[agent]);
+      } else registry.recordHeartbeat(agent, now - truth.reportedAgeMs[agent]!, truth.reportedDepth[agent]);
     }
     const planned = planArrival(estimator, {
       now,
@@ -111,7 +111,7 @@ export class PlannerRounds {
     const draw: Draw = { forwardMs: 0, waitMs: 0, serviceMs: 0 };
     const medians = Array.from({ length: 6 }, (_, c) => estimator.ratio(c, 0.5));
     const ratios = Array.from({ length: 6 }, (_, c) => TAUS.map((each) => estimator.ratio(c, each)));
-    const seen: { -readonly [K in keyof Observation]: Observation[K] } = {
+    const observation: { -readonly [K in keyof Observation]: Observation[K] } = {
       agent: 0,
       depthBucket: 0,
       units: 0,
@@ -137,11 +137,11 @@ export class PlannerRounds {
           const jitter = this.#jitterMs[agent]!;
           // The naive baseline: half a round trip, plus the base time scaled by payload and queue depth, plus the jitter.
           const weight = c === 3 ? units[c]! / 1_000 : units[c]!;
-          const seed =
+          const naiveLeadMs =
             (truth.forwardMs[agent]! + truth.reverseMs[agent]!) / 2 +
-            SEED_SERVICE_MS[c]! * (1 + 0.5 * weight) * (1 + 0.1 * registry.queueDepth[agent]!) +
+            BASELINE_SERVICE_MS[c]! * (1 + 0.5 * weight) * (1 + 0.1 * registry.queueDepth[agent]!) +
             jitter;
-          if (Math.abs(total - seed) <= WINDOW_MS) out.seedHits += 1;
+          if (Math.abs(total - naiveLeadMs) <= WINDOW_MS) out.seedHits += 1;
           if (Math.abs(total - central * medians[c]!) <= WINDOW_MS) out.ungatedHits += 1;
           const off = draw.forwardMs - truth.forwardMs[agent]!;
           this.#jitterMs[agent] = Math.sqrt(0.95 * jitter * jitter + 0.05 * off * off);
@@ -157,17 +157,17 @@ export class PlannerRounds {
           if (!inTime) out.changedLate += 1;
         }
         if (observes) {
-          const clockMs = TRUTH.clockMs[c]!;
-          seen.agent = agent;
-          seen.depthBucket = estimator.depthBucket(agent, now);
-          seen.units = units[c]!;
+          const clockMs = LATENCY_MODEL.clockMs[c]!;
+          observation.agent = agent;
+          observation.depthBucket = estimator.depthBucket(agent, now);
+          observation.units = units[c]!;
           // The one-way delay is measurable only if the clock error bound (three standard deviations) is at most a quarter of it.
-          seen.forwardMs = 3 * clockMs <= draw.forwardMs / 4 ? draw.forwardMs : null;
-          seen.waitMs = draw.waitMs;
-          seen.serviceMs = draw.serviceMs;
-          seen.reverseMs = truth.reverseMs[agent]!;
-          seen.totalMs = total;
-          estimator.observe(seen);
+          observation.forwardMs = 3 * clockMs <= draw.forwardMs / 4 ? draw.forwardMs : null;
+          observation.waitMs = draw.waitMs;
+          observation.serviceMs = draw.serviceMs;
+          observation.reverseMs = truth.reverseMs[agent]!;
+          observation.totalMs = total;
+          estimator.observe(observation);
         }
       }
       let committer = readyAt < T + WINDOW_MS ? agent : -1;
@@ -182,7 +182,7 @@ export class PlannerRounds {
           const otherReady = now + plan.hedgeInMs[slot]! + draw.forwardMs + draw.waitMs + draw.serviceMs;
           if (
             otherReady < T + WINDOW_MS &&
-            (committer === -1 || (otherReady < T && readyAt < T && winnerOf(id, slot, agent, other) === other))
+            (committer === -1 || (otherReady < T && readyAt < T && hedgeWinner(id, slot, agent, other) === other))
           ) {
             committer = other;
             committerReady = otherReady;
@@ -214,7 +214,7 @@ export class PlannerRounds {
    */
   #isUnreachable(): boolean {
     const { truth } = this;
-    const lost = TRUTH.coordinatorDown + TRUTH.leadDown;
+    const lost = LATENCY_MODEL.coordinatorDown + LATENCY_MODEL.leadDown;
     return truth.chance(lost) && truth.chance(lost);
   }
 }

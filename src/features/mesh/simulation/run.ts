@@ -3,7 +3,7 @@
  * the window around each operation's target time. The same options give the same result.
  */
 import { InvariantError } from '../../../core/kernel/index.ts';
-import { provideChecking } from '../../../core/protocol/index.ts';
+import { provideValidatorLibrary } from '../../../core/protocol/index.ts';
 import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
 import { SHAPE, type Shape } from '../core/index.ts';
 import { PlannerRounds, WINDOW_MS } from './planner.ts';
@@ -74,7 +74,7 @@ function runPlanner(shape: Shape, seed: string, record: Recorder): void {
 }
 
 function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: MeshSimulationOptions, record: Recorder): void {
-  provideChecking(schemaLibrary); // the simulated hosts validate their messages
+  provideValidatorLibrary(schemaLibrary); // the simulated hosts validate their messages
   let isOpen = true;
   const { result } = runMesh({
     seed,

@@ -6,10 +6,10 @@
  * for this model. Alternatives are compared on the same draws.
  */
 import { type Random, seededRandom } from '../../../core/kernel/index.ts';
-import { HUMAN, SEED_SERVICE_MS, type Topology } from '../core/index.ts';
+import { HUMAN, BASELINE_SERVICE_MS, type Topology } from '../core/index.ts';
 
 /** The model's parameters. Arrays of five values are for classes A to E. */
-export const TRUTH = {
+export const LATENCY_MODEL = {
   /** The range of round-trip times, from which each agent's is drawn uniformly. */
   roundTripMs: [
     [5, 20],
@@ -85,14 +85,14 @@ export interface Draw {
 const TABLE = 65_536;
 const MASK = TABLE - 1;
 
-export class Truth {
+export class LatencyModel {
   readonly agents: number;
   readonly forwardMs: Float32Array;
   readonly reverseMs: Float32Array;
   readonly serviceMs: Float32Array;
   readonly depth: Uint8Array;
-  readonly toldDepth: Uint8Array;
-  readonly toldAgeMs: Float32Array;
+  readonly reportedDepth: Uint8Array;
+  readonly reportedAgeMs: Float32Array;
   readonly downUntil: Float64Array;
   readonly downSince: Float64Array;
   now = 0;
@@ -124,7 +124,7 @@ export class Truth {
     });
     for (let i = 0; i < this.#exp.length; i++) this.#exp[i] = Math.exp(i / 2_048 - 4);
     const column = (): Float32Array => new Float32Array(this.agents);
-    [this.forwardMs, this.reverseMs, this.serviceMs, this.toldAgeMs, this.#jitter, this.#load] = [
+    [this.forwardMs, this.reverseMs, this.serviceMs, this.reportedAgeMs, this.#jitter, this.#load] = [
       column(),
       column(),
       column(),
@@ -133,48 +133,48 @@ export class Truth {
       column(),
     ];
     this.depth = new Uint8Array(this.agents);
-    this.toldDepth = new Uint8Array(this.agents);
+    this.reportedDepth = new Uint8Array(this.agents);
     this.downUntil = new Float64Array(this.agents).fill(-1);
     this.downSince = new Float64Array(this.agents).fill(-1);
     for (let agent = 0; agent < this.agents; agent++) {
       const c = this.#classOf[agent]!;
       if (c === HUMAN) continue;
-      const [low, high] = TRUTH.roundTripMs[c]!;
+      const [low, high] = LATENCY_MODEL.roundTripMs[c]!;
       const trip = low + this.#random.unit() * (high - low);
-      const share = Math.min(0.8, Math.max(0.2, 0.5 + TRUTH.forwardShareSpread * this.#gauss()));
+      const share = Math.min(0.8, Math.max(0.2, 0.5 + LATENCY_MODEL.forwardShareSpread * this.#gauss()));
       this.forwardMs[agent] = trip * share;
       this.reverseMs[agent] = trip * (1 - share);
-      this.#jitter[agent] = TRUTH.jitterShare[c]! * this.#spread(TRUTH.jitterSpreadOfAgents);
-      this.serviceMs[agent] = SEED_SERVICE_MS[c]! * this.#spread(TRUTH.serviceSpreadOfAgents);
-      this.#load[agent] = TRUTH.utilisation[0] + this.#random.unit() * (TRUTH.utilisation[1] - TRUTH.utilisation[0]);
+      this.#jitter[agent] = LATENCY_MODEL.jitterShare[c]! * this.#spread(LATENCY_MODEL.jitterSpreadOfAgents);
+      this.serviceMs[agent] = BASELINE_SERVICE_MS[c]! * this.#spread(LATENCY_MODEL.serviceSpreadOfAgents);
+      this.#load[agent] = LATENCY_MODEL.utilisation[0] + this.#random.unit() * (LATENCY_MODEL.utilisation[1] - LATENCY_MODEL.utilisation[0]);
       this.depth[agent] = this.#depthDraw(agent);
-      if (this.#random.chance(TRUTH.downShare)) this.#fall(agent, -this.#random.unit() * TRUTH.downMs);
+      if (this.#random.chance(LATENCY_MODEL.downShare)) this.#markDown(agent, -this.#random.unit() * LATENCY_MODEL.downMs);
     }
   }
 
   /**
-   * Advances ten seconds, and draws new queues, routes, failures and a payload. The reported depth (`toldDepth`) lags the true
+   * Advances ten seconds, and draws new queues, routes, failures and a payload. The reported depth (`reportedDepth`) lags the true
    * one.
    */
   nextRound(): void {
     this.#round += 1;
-    this.now = this.#round * TRUTH.roundMs;
-    this.weight = TRUTH.weights[this.#random.below(TRUTH.weights.length)]!;
+    this.now = this.#round * LATENCY_MODEL.roundMs;
+    this.weight = LATENCY_MODEL.weights[this.#random.below(LATENCY_MODEL.weights.length)]!;
     this.tokens = this.#tokensDraw();
-    const [young, old] = TRUTH.depthAgeMs;
+    const [young, old] = LATENCY_MODEL.depthAgeMs;
     for (let agent = 0; agent < this.agents; agent++) {
       if (this.#classOf[agent] === HUMAN) continue;
-      this.toldDepth[agent] = this.#depthDraw(agent);
-      this.toldAgeMs[agent] = young + this.#random.unit() * (old - young);
-      const isOther = !this.#random.chance(this.#expOf(-this.toldAgeMs[agent]! / TRUTH.queueRelaxMs));
-      this.depth[agent] = isOther ? this.#depthDraw(agent) : this.toldDepth[agent]!;
-      if (this.#random.chance(TRUTH.routeJumpShare)) this.forwardMs[agent]! *= 0.7 + 0.7 * this.#random.unit();
+      this.reportedDepth[agent] = this.#depthDraw(agent);
+      this.reportedAgeMs[agent] = young + this.#random.unit() * (old - young);
+      const isOther = !this.#random.chance(this.#fastExp(-this.reportedAgeMs[agent]! / LATENCY_MODEL.queueRelaxMs));
+      this.depth[agent] = isOther ? this.#depthDraw(agent) : this.reportedDepth[agent]!;
+      if (this.#random.chance(LATENCY_MODEL.routeJumpShare)) this.forwardMs[agent]! *= 0.7 + 0.7 * this.#random.unit();
       if (
         this.deaths &&
         this.downUntil[agent]! <= this.now &&
-        this.#random.chance((TRUTH.downShare * TRUTH.roundMs) / TRUTH.downMs)
+        this.#random.chance((LATENCY_MODEL.downShare * LATENCY_MODEL.roundMs) / LATENCY_MODEL.downMs)
       )
-        this.#fall(agent, this.now - this.#random.unit() * TRUTH.roundMs);
+        this.#markDown(agent, this.now - this.#random.unit() * LATENCY_MODEL.roundMs);
     }
   }
 
@@ -195,20 +195,20 @@ export class Truth {
   /** Draws the timings of one message with a payload of `units` to this agent. */
   draw(agent: number, units: number, into: Draw): void {
     const c = this.#classOf[agent]!;
-    const slow = 1 + TRUTH.slowShare * Math.sin((this.#round / 200 + this.#sectorOf[agent]! / 100) * 2 * Math.PI);
+    const slow = 1 + LATENCY_MODEL.slowShare * Math.sin((this.#round / 200 + this.#sectorOf[agent]! / 100) * 2 * Math.PI);
     let forward = this.forwardMs[agent]! * slow;
     const scale = this.forwardMs[agent]! * this.#jitter[agent]!;
     forward += scale * Math.abs(this.#gauss());
-    if (this.#random.chance(TRUTH.tailShare)) forward += scale * (1 - this.#random.unit()) ** (-1 / TRUTH.tailShape);
-    if (this.#random.chance(TRUTH.redeliveredShare)) forward += TRUTH.redeliveredMs;
+    if (this.#random.chance(LATENCY_MODEL.tailShare)) forward += scale * (1 - this.#random.unit()) ** (-1 / LATENCY_MODEL.tailShape);
+    if (this.#random.chance(LATENCY_MODEL.redeliveredShare)) forward += LATENCY_MODEL.redeliveredMs;
     const level = this.serviceMs[agent]!;
-    const sigma = TRUTH.serviceSpread[c]!;
+    const sigma = LATENCY_MODEL.serviceSpread[c]!;
     let service =
-      (level * (1 + TRUTH.weightSlope[c]! * (c === 3 ? 0 : units)) + (c === 3 ? units * TRUTH.prefillMsPerToken : 0)) *
+      (level * (1 + LATENCY_MODEL.weightSlope[c]! * (c === 3 ? 0 : units)) + (c === 3 ? units * LATENCY_MODEL.prefillMsPerToken : 0)) *
       this.#spread(sigma);
-    if (this.#random.chance(TRUTH.stragglerShare[c]!))
-      service *= TRUTH.stragglerTimes[0] + this.#random.unit() * (TRUTH.stragglerTimes[1] - TRUTH.stragglerTimes[0]);
-    if (this.#random.chance(TRUTH.coldShare[c]!)) service += TRUTH.coldMs[c]!;
+    if (this.#random.chance(LATENCY_MODEL.stragglerShare[c]!))
+      service *= LATENCY_MODEL.stragglerTimes[0] + this.#random.unit() * (LATENCY_MODEL.stragglerTimes[1] - LATENCY_MODEL.stragglerTimes[0]);
+    if (this.#random.chance(LATENCY_MODEL.coldShare[c]!)) service += LATENCY_MODEL.coldMs[c]!;
     const depth = this.depth[agent]!;
     let wait = 0;
     if (depth > 0) wait = level * this.#random.unit() * this.#spread(sigma);
@@ -220,8 +220,8 @@ export class Truth {
 
   /** Draws the error of a commit at the target time: the agent's clock error plus its timer's delay. */
   gateErrorMs(agent: number): number {
-    const late = -TRUTH.gateLateMs * Math.log(1 - this.#random.unit());
-    return TRUTH.clockMs[this.#classOf[agent]!]! * this.#gauss() + late;
+    const late = -LATENCY_MODEL.gateLateMs * Math.log(1 - this.#random.unit());
+    return LATENCY_MODEL.clockMs[this.#classOf[agent]!]! * this.#gauss() + late;
   }
 
   /** Scales the network and service times of a random share of the agents from now on. Returns a mask of those agents. */
@@ -240,9 +240,9 @@ export class Truth {
     return this.#random.chance(share);
   }
 
-  #fall(agent: number, since: number): void {
+  #markDown(agent: number, since: number): void {
     this.downSince[agent] = since;
-    this.downUntil[agent] = since - TRUTH.downMs * Math.log(1 - this.#random.unit());
+    this.downUntil[agent] = since - LATENCY_MODEL.downMs * Math.log(1 - this.#random.unit());
   }
 
   #depthDraw(agent: number): number {
@@ -255,8 +255,8 @@ export class Truth {
   #tokensDraw(): number {
     const u = this.#random.unit();
     let i = 1;
-    while (TRUTH.tokens[i]![0] < u) i += 1;
-    const [[low, from], [high, to]] = [TRUTH.tokens[i - 1]!, TRUTH.tokens[i]!];
+    while (LATENCY_MODEL.tokens[i]![0] < u) i += 1;
+    const [[low, from], [high, to]] = [LATENCY_MODEL.tokens[i - 1]!, LATENCY_MODEL.tokens[i]!];
     return Math.round(from + ((u - low) / (high - low)) * (to - from));
   }
 
@@ -264,11 +264,11 @@ export class Truth {
     return this.#normal[this.#random.uint32() & MASK]!;
   }
 
-  #expOf(x: number): number {
+  #fastExp(x: number): number {
     return this.#exp[Math.round((Math.max(-4, Math.min(3.999, x)) + 4) * 2_048)]!;
   }
 
   #spread(sigma: number): number {
-    return this.#expOf(sigma * this.#normal[this.#random.uint32() & MASK]!);
+    return this.#fastExp(sigma * this.#normal[this.#random.uint32() & MASK]!);
   }
 }

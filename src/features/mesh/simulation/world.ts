@@ -7,18 +7,18 @@
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import {
-  AgentRoom,
-  type Crew,
+  AgentActor,
+  type AgentModel,
   type MeshLayout,
-  MeshRoom,
+  MeshActor,
   type MeshStatus,
-  mixOf,
+  defaultClassCounts,
   type Shape,
   SHAPE,
   Topology,
-  type Work,
+  type SimulatedWork,
 } from '../core/index.ts';
-import type { Room } from '../../../core/ports/index.ts';
+import type { Actor } from '../../../core/ports/index.ts';
 import { type Contract, makeEnvelope } from '../../../core/protocol/index.ts';
 import {
   type Faults,
@@ -31,7 +31,7 @@ import {
   type Simulation,
   type SimulationResult,
 } from '../../../runtime/simulation/index.ts';
-import { type Draw, Truth, TRUTH } from './truth.ts';
+import { type Draw, LatencyModel, LATENCY_MODEL } from './truth.ts';
 
 export interface MeshWorldOptions {
   readonly seed: string;
@@ -55,19 +55,19 @@ export interface MeshWorldOptions {
   readonly eventsMax?: number;
   /** Schedules the scenario's events on the timeline. */
   script(world: MeshWorld): void;
-  readonly plant?: MeshPlant;
+  readonly plant?: MeshFaultHooks;
 }
 
 /** Hooks with which a test injects a bug or a faulty agent. */
-export interface MeshPlant {
-  room?(room: MeshRoom): Room;
-  agents?(room: AgentRoom): Room;
-  crew?(crew: Crew): Crew;
-  work?(agent: number, order: mesh.Prepare, into: Work): void;
+export interface MeshFaultHooks {
+  room?(actor: MeshActor): Actor;
+  agents?(actor: AgentActor): Actor;
+  crew?(crew: AgentModel): AgentModel;
+  work?(agent: number, order: mesh.Prepare, into: SimulatedWork): void;
 }
 
 /** What really happened in one operation. */
-export interface Books {
+export interface CommitRecords {
   /** By slot: the time of its first commit on the root's clock, or 0 for none. `more` has any later commits. */
   readonly at: Float64Array;
   readonly more: [slot: number, at: number][];
@@ -105,33 +105,33 @@ export function runMesh(options: MeshWorldOptions): { readonly result: Simulatio
 
 export class MeshWorld implements Scenario {
   readonly simulation: Simulation;
-  readonly truth: Truth;
+  readonly truth: LatencyModel;
   readonly topology: Topology;
   readonly layout: MeshLayout;
-  readonly books: Map<string, Books> = new Map();
+  readonly books: Map<string, CommitRecords> = new Map();
   readonly contexts: Uint32Array;
   readonly hosts: Map<string, SimHost> = new Map();
   readonly network: SimNetwork;
   /** Overrides the run's network faults from now on. */
   faults: Partial<Faults> = {};
-  readonly #rooms = new Map<string, MeshRoom>();
+  readonly #actors = new Map<string, MeshActor>();
   readonly #oscillators = new Map<string, Oscillator>();
   readonly #options: MeshWorldOptions;
   readonly #revived: Uint8Array;
   readonly #deafUntil: Float64Array;
   /** By agent: the time until which it cannot be restarted, or 0 if it has not been killed. */
   readonly #brokenUntil: Float64Array;
-  #asked = 0;
-  #over = false;
+  #nextId = 0;
+  #isFinished = false;
 
   constructor(simulation: Simulation, options: MeshWorldOptions) {
     const { shape = SHAPE, regions = 2, hosts = 4, remote = [], treeMs = 20, clocks = [] } = options;
     this.simulation = simulation;
     this.#options = options;
     const { timeline } = simulation;
-    const counts = mixOf(shape.sectors * shape.clustersPerSector * shape.agentsPerCluster);
+    const counts = defaultClassCounts(shape.sectors * shape.clustersPerSector * shape.agentsPerCluster);
     this.topology = new Topology(shape, counts);
-    this.truth = new Truth(this.topology, options.seed);
+    this.truth = new LatencyModel(this.topology, options.seed);
     // Leave space for the mesh to double. An added agent behaves like one of the original ones.
     const most = 2 * this.topology.agents;
     this.contexts = new Uint32Array(most).fill(0xc0ffee);
@@ -158,27 +158,27 @@ export class MeshWorld implements Scenario {
     const { layout } = this;
     for (const [n, me] of [root, ...layout.regions].entries()) {
       this.#host(me, clocks[n], () => {
-        const room = new MeshRoom({ layout, me });
-        this.#rooms.set(me, room);
-        return options.plant?.room?.(room) ?? room;
+        const actor = new MeshActor({ layout, me });
+        this.#actors.set(me, actor);
+        return options.plant?.room?.(actor) ?? actor;
       });
     }
     for (const [n, me] of layout.hosts.entries())
       this.#host(me, clocks[1 + layout.regions.length + n], () => {
-        const crew = this.#crew(me);
-        const room = new AgentRoom({ layout, me, crew: options.plant?.crew?.(crew) ?? crew });
-        return options.plant?.agents?.(room) ?? room;
+        const crew = this.#agentModel(me);
+        const actor = new AgentActor({ layout, me, crew: options.plant?.crew?.(crew) ?? crew });
+        return options.plant?.agents?.(actor) ?? actor;
       });
     for (const host of this.hosts.values()) host.start();
     this.truth.deaths = options.calm !== true;
     this.truth.nextRound();
     const round = (): void => {
       this.truth.nextRound();
-      timeline.after(TRUTH.roundMs, round);
+      timeline.after(LATENCY_MODEL.roundMs, round);
     };
-    timeline.after(TRUTH.roundMs, round);
+    timeline.after(LATENCY_MODEL.roundMs, round);
     options.script(this);
-    timeline.at(options.lasts - 1, () => (this.#over = true));
+    timeline.at(options.lasts - 1, () => (this.#isFinished = true));
   }
 
   // ---- for scripts --------------------------------------------------------------------------------------------------
@@ -189,7 +189,7 @@ export class MeshWorld implements Scenario {
 
   /** Ends the run. */
   finish(): void {
-    this.#over = true;
+    this.#isFinished = true;
   }
 
   /** Returns the time on the root's clock. */
@@ -201,8 +201,8 @@ export class MeshWorld implements Scenario {
     return this.#oscillators.get(audience)!;
   }
 
-  room(audience: string = this.layout.root): MeshRoom {
-    return this.#rooms.get(audience)!;
+  room(audience: string = this.layout.root): MeshActor {
+    return this.#actors.get(audience)!;
   }
 
   status(): MeshStatus {
@@ -214,19 +214,19 @@ export class MeshWorld implements Scenario {
     then?: (result: mesh.Result) => void,
     at: string = this.layout.root,
   ): string {
-    const operation = begin.operation ?? `o${(this.#asked += 1)}`;
+    const operation = begin.operation ?? `o${(this.#nextId += 1)}`;
     this.say(mesh.BeginIntent, { operation, verb: 'decide', payload: null, ...begin }, at);
-    const look = (): void => {
+    const poll = (): void => {
       const result = this.room(at).query({ ask: 'result', operation }) as mesh.Result | null;
-      if (result === null) return this.after(20, look);
+      if (result === null) return this.after(20, poll);
       then?.(result);
     };
-    if (then !== undefined) this.after(20, look);
+    if (then !== undefined) this.after(20, poll);
     return operation;
   }
 
   say<T>(contract: Contract<T>, data: T, audience: string, source = 'operator:mesh/1'): void {
-    const id = (this.#asked += 1).toString(16).padStart(32, '0') as Parameters<typeof makeEnvelope>[2]['id'];
+    const id = (this.#nextId += 1).toString(16).padStart(32, '0') as Parameters<typeof makeEnvelope>[2]['id'];
     this.hosts.get(audience)!.send(makeEnvelope(contract, data, { id, source, time: this.now(), subject: 'mesh', audience }));
   }
 
@@ -257,7 +257,7 @@ export class MeshWorld implements Scenario {
     for (const [n, { target }] of phases.entries()) {
       const books = this.books.get(`${operation}#${n}`);
       if (books === undefined) continue;
-      hits += inTime(books, target, windowMs);
+      hits += countOnTime(books, target, windowMs);
       doubles += books.doubles;
     }
     return { hits, doubles };
@@ -268,17 +268,17 @@ export class MeshWorld implements Scenario {
   calm(): void {}
 
   settled(): boolean {
-    return this.#over;
+    return this.#isFinished;
   }
 
   end(): void {}
 
-  #host(me: string, clock: { readonly offset: Millis; readonly ppm: number } | undefined, room: () => Room): void {
+  #host(me: string, clock: { readonly offset: Millis; readonly ppm: number } | undefined, actor: () => Actor): void {
     const { simulation } = this;
     const oscillator = new Oscillator(simulation.timeline, clock?.offset ?? 0, clock?.ppm ?? 0);
     this.#oscillators.set(me, oscillator);
     const host = me.slice(me.indexOf('/') + 1);
-    const options = { simulation, realm: REALM, host, rooms: [room], table: new Map(), oscillator, bus: this.network.port(me) };
+    const options = { simulation, realm: REALM, host, rooms: [actor], table: new Map(), oscillator, bus: this.network.port(me) };
     this.hosts.set(me, new SimHost(options));
   }
 
@@ -288,28 +288,28 @@ export class MeshWorld implements Scenario {
     return !this.truth.isDown(agent % this.truth.agents) || this.#revived[agent] === 1;
   }
 
-  #crew(me: string): Crew {
+  #agentModel(me: string): AgentModel {
     const { truth, contexts } = this;
     const draw: Draw = { forwardMs: 0, waitMs: 0, serviceMs: 0 };
     const oscillator = this.#oscillators.get(me)!;
     return {
       work: (agent, order, _now, into) => {
         if (!this.#isUp(agent) || this.#deafUntil[agent]! > this.simulation.now) return false;
-        const like = agent % truth.agents;
-        truth.draw(like, this.topology.classOf[like] === GPU ? order.tokens : order.weight, draw);
+        const modelAgent = agent % truth.agents;
+        truth.draw(modelAgent, this.topology.classOf[modelAgent] === GPU ? order.tokens : order.weight, draw);
         into.forwardUs = draw.forwardMs * 1_000;
         into.waitUs = draw.waitMs * 1_000;
         into.serviceUs = draw.serviceMs * 1_000;
-        into.backUs = truth.reverseMs[like]! * 1_000;
-        into.gateUs = truth.gateErrorMs(like) * 1_000;
+        into.backUs = truth.reverseMs[modelAgent]! * 1_000;
+        into.gateUs = truth.gateErrorMs(modelAgent) * 1_000;
         if (order.verb === 'observe') into.answer = contexts[agent]!.toString(16);
         this.#options.plant?.work?.(agent, order, into);
-        this.#booksOf(order.operation).told += 1;
+        this.#recordsForOperation(order.operation).told += 1;
         return true;
       },
       isAlive: (agent) => this.#isUp(agent),
       queueDepth: (agent) => truth.depth[agent % truth.agents]!,
-      contextOf: (agent) => contexts[agent]!,
+      contextHash: (agent) => contexts[agent]!,
       restore: (agent, context) => {
         if (this.#options.restorable === false && truth.isDown(agent)) return false;
         if (this.#brokenUntil[agent]! > this.simulation.now) return false;
@@ -319,7 +319,7 @@ export class MeshWorld implements Scenario {
         return true;
       },
       committed: (agent, order, owner, at) => {
-        const books = this.#booksOf(order.operation);
+        const books = this.#recordsForOperation(order.operation);
         const seat = owner * 1_048_576 + agent;
         if (books.seats.has(seat)) books.repeated += 1;
         else if (books.at[owner] !== 0) books.doubles += 1;
@@ -332,7 +332,7 @@ export class MeshWorld implements Scenario {
     };
   }
 
-  #booksOf(operation: string): Books {
+  #recordsForOperation(operation: string): CommitRecords {
     let books = this.books.get(operation);
     if (books === undefined)
       this.books.set(
@@ -351,7 +351,7 @@ export class MeshWorld implements Scenario {
 }
 
 /** Counts the slots that have a commit within `windowMs` of T. */
-export function inTime({ at, more }: Books, target: Millis, windowMs: number): number {
+export function countOnTime({ at, more }: CommitRecords, target: Millis, windowMs: number): number {
   let count = 0;
   const isHit = (each: number): boolean => Math.abs(each - target) <= windowMs;
   for (const each of at) if (isHit(each)) count += 1;

@@ -4,7 +4,7 @@
  */
 
 /** An inference request, as the router sees it. */
-export interface Ask {
+export interface InferenceRequest {
   /** Identifies the client for fair queueing. */
   readonly caller: string;
   readonly model: string;
@@ -40,7 +40,7 @@ export type Step<A> =
 export type End = 'done' | 'failed' | 'gone' | 'busy' | 'left';
 
 /** The current state of one model server. */
-export interface ServerPicture {
+export interface ServerSnapshot {
   readonly state: 'up' | 'busy' | 'down';
   /** Requests in progress. */
   readonly running: number;

@@ -4,7 +4,7 @@
  */
 import type { inference } from '../contracts/index.ts';
 
-type Client = Pick<inference.Ask, 'caller' | 'weight'>;
+type Client = Pick<inference.InferenceRequest, 'caller' | 'weight'>;
 
 const CREDITS_PER_WEIGHT = 100;
 const REFILL_MS = 60_000; // from empty to full

@@ -3,22 +3,22 @@
  * that floods the queue only delays itself. An idle caller is remembered only until virtual time has caught up with it.
  * Source: Goyal, Vin and Cheng, Start-time Fair Queueing, 1996.
  */
-interface Turn<T> {
+interface CallerQueue<T> {
   /** The virtual start time of this caller's next entry. The lowest goes first. */
   start: number;
   readonly waiting: { readonly one: T; readonly work: number }[];
 }
 
-export class FairLine<T> {
-  readonly #most: number;
-  readonly #turns = new Map<string, Turn<T>>();
-  /** The next start time of callers with an empty queue, while it is ahead of the virtual time `#taken`. */
-  readonly #ahead = new Map<string, number>();
+export class FairQueue<T> {
+  readonly #capacity: number;
+  readonly #queues = new Map<string, CallerQueue<T>>();
+  /** The next start time of callers with an empty queue, while it is ahead of the virtual time `#virtualTime`. */
+  readonly #idleStarts = new Map<string, number>();
   #size = 0;
-  #taken = 0;
+  #virtualTime = 0;
 
-  constructor(most: number) {
-    this.#most = most;
+  constructor(capacity: number) {
+    this.#capacity = capacity;
   }
 
   get size(): number {
@@ -27,13 +27,13 @@ export class FairLine<T> {
 
   /** Enqueues an entry. If that exceeds the bound, evicts and returns the newest entry of the caller with the most entries. */
   add(caller: string, one: T, work: number): T | null {
-    let turn = this.#turns.get(caller);
-    if (turn === undefined)
-      this.#turns.set(caller, (turn = { start: Math.max(this.#taken, this.#ahead.get(caller) ?? 0), waiting: [] }));
-    turn.waiting.push({ one, work });
+    let queue = this.#queues.get(caller);
+    if (queue === undefined)
+      this.#queues.set(caller, (queue = { start: Math.max(this.#virtualTime, this.#idleStarts.get(caller) ?? 0), waiting: [] }));
+    queue.waiting.push({ one, work });
     this.#size += 1;
-    if (this.#size <= this.#most) return null;
-    const longest = [...this.#turns].reduce((a, b) => (b[1].waiting.length > a[1].waiting.length ? b : a));
+    if (this.#size <= this.#capacity) return null;
+    const longest = [...this.#queues].reduce((a, b) => (b[1].waiting.length > a[1].waiting.length ? b : a));
     const last = longest[1].waiting.at(-1)!.one;
     this.remove(longest[0], last);
     return last;
@@ -41,24 +41,24 @@ export class FairLine<T> {
 
   /** The first entry of each caller. */
   heads(): T[] {
-    return [...this.#turns.values()].map(({ waiting }) => waiting[0]!.one);
+    return [...this.#queues.values()].map(({ waiting }) => waiting[0]!.one);
   }
 
   /**
-   * Dequeues the first entry in fair order that `fits` accepts. `shareOf` gives its caller's fraction of all work; by default the
+   * Dequeues the first entry in fair order that `fits` accepts. `callerShare` gives its caller's fraction of all work; by default the
    * shares are equal.
    */
-  take(fits: (one: T) => boolean, shareOf: (one: T) => number = () => 1 / this.#turns.size): T | null {
-    const order = [...this.#turns].toSorted((a, b) => a[1].start - b[1].start);
-    for (const [caller, turn] of order) {
-      const { one, work } = turn.waiting[0]!;
+  take(fits: (one: T) => boolean, callerShare: (one: T) => number = () => 1 / this.#queues.size): T | null {
+    const order = [...this.#queues].toSorted((a, b) => a[1].start - b[1].start);
+    for (const [caller, queue] of order) {
+      const { one, work } = queue.waiting[0]!;
       if (!fits(one)) continue;
       // Virtual time advances with every entry, as in WF2Q+. Otherwise new callers could keep overtaking a waiting one.
-      const taken = Math.max(this.#taken, turn.start) + work;
-      turn.start += work / shareOf(one);
-      this.#taken = Math.max(this.#taken, Math.min(taken, Math.max(turn.start, order.at(-1)![1].start)));
+      const taken = Math.max(this.#virtualTime, queue.start) + work;
+      queue.start += work / callerShare(one);
+      this.#virtualTime = Math.max(this.#virtualTime, Math.min(taken, Math.max(queue.start, order.at(-1)![1].start)));
       this.remove(caller, one);
-      if (turn.waiting.length === 0) this.#remember(caller, turn.start);
+      if (queue.waiting.length === 0) this.#remember(caller, queue.start);
       return one;
     }
     return null;
@@ -66,21 +66,21 @@ export class FairLine<T> {
 
   /** Removes an entry. Returns false if it was not queued. */
   remove(caller: string, one: T): boolean {
-    const turn = this.#turns.get(caller);
-    const at = turn?.waiting.findIndex((each) => each.one === one) ?? -1;
-    if (turn === undefined || at < 0) return false;
-    turn.waiting.splice(at, 1);
+    const queue = this.#queues.get(caller);
+    const at = queue?.waiting.findIndex((each) => each.one === one) ?? -1;
+    if (queue === undefined || at < 0) return false;
+    queue.waiting.splice(at, 1);
     this.#size -= 1;
-    if (turn.waiting.length === 0) this.#turns.delete(caller);
+    if (queue.waiting.length === 0) this.#queues.delete(caller);
     return true;
   }
 
   #remember(caller: string, start: number): void {
-    this.#ahead.delete(caller);
-    this.#ahead.set(caller, start);
-    for (const [oldest, at] of this.#ahead) {
-      if (at > this.#taken && this.#ahead.size <= this.#most) break;
-      this.#ahead.delete(oldest);
+    this.#idleStarts.delete(caller);
+    this.#idleStarts.set(caller, start);
+    for (const [oldest, at] of this.#idleStarts) {
+      if (at > this.#virtualTime && this.#idleStarts.size <= this.#capacity) break;
+      this.#idleStarts.delete(oldest);
     }
   }
 }

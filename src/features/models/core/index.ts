@@ -1,3 +1,3 @@
 /** The deterministic core of the model proxy: routing and admission of requests. The model servers manage their own caches. */
 export { Router, type RouterOptions } from './router.ts';
-export { blocksOf } from './prefix-index.ts';
+export { hashPromptBlocks } from './prefix-index.ts';

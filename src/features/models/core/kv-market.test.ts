@@ -6,7 +6,7 @@ import { Credits } from './credits.ts';
 import { clearMarket } from './fisher-market.ts';
 import { Router } from './router.ts';
 
-type Ask = inference.Ask;
+type Ask = inference.InferenceRequest;
 
 describe('the Fisher market', () => {
   const market = (utilities: number[][], budgets: number[], rounds: number) =>
@@ -86,7 +86,7 @@ describe('a router with a KV-cache budget', () => {
     const ask = (caller: string, tokens: number, more: Partial<Ask> = {}, times = 1): Ask[] =>
       Array.from({ length: times }, () => {
         const one = { caller, tokens, tokensMin: tokens, model: '', blocks: [], isStream: false, ...more };
-        router.ask(one);
+        router.enqueue(one);
         return one;
       });
     const steps = (now = 0) => {

@@ -14,7 +14,7 @@ const ENTRIES_MAX = 50_000; // bounds buyers × servers × rounds of one clearin
 
 /** The request at the head of one queue, as a buyer in the market. */
 export interface Demand {
-  readonly ask: inference.Ask;
+  readonly ask: inference.InferenceRequest;
   /** The value to this request of one token on each server, or 0 where it cannot run. */
   readonly values: readonly number[];
 }
@@ -24,12 +24,12 @@ export interface Sale<A> {
   readonly price: number;
 }
 
-export class KvMarket<A extends inference.Ask> {
+export class KvMarket<A extends inference.InferenceRequest> {
   readonly #credits = new Credits();
   /** Waiting requests with a bid, oldest first. */
   readonly #bidding = new Set<A>();
   /** False after a sale, until a request has been admitted in fair order, so that bidders cannot starve the others. */
-  #isLaneOpen = true;
+  #isAuctionOpen = true;
 
   enter(ask: A): void {
     if ((ask.bid ?? 0) > 0) this.#bidding.add(ask);
@@ -43,7 +43,7 @@ export class KvMarket<A extends inference.Ask> {
    * Returns the request that may skip the queue and its price, or null. `settle` charges the price once the request is admitted.
    */
   auction(now: number): Sale<A> | null {
-    if (!this.#isLaneOpen) return null;
+    if (!this.#isAuctionOpen) return null;
     const bids = [...this.#bidding].map((ask) => ({
       ask,
       bidder: ask.caller,
@@ -55,15 +55,15 @@ export class KvMarket<A extends inference.Ask> {
 
   settle({ ask, price }: Sale<A>, now: number): void {
     this.#credits.pay(ask, price, now);
-    this.#isLaneOpen = false;
+    this.#isAuctionOpen = false;
   }
 
-  reopenLane(): void {
-    this.#isLaneOpen = true;
+  reopenAuction(): void {
+    this.#isAuctionOpen = true;
   }
 
   /** The fraction of the tokens in demand that `ask`, one of `demands`, buys at the equilibrium. `supply` is in tokens per server. */
-  shareOf(ask: A, demands: readonly Demand[], supply: readonly number[], now: number): number {
+  equilibriumShare(ask: A, demands: readonly Demand[], supply: readonly number[], now: number): number {
     const queues = new Map<string, number>();
     for (const { ask: { caller } } of demands) queues.set(caller, (queues.get(caller) ?? 0) + 1); // prettier-ignore
     const buyers = demands.map((demand) => ({

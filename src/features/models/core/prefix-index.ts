@@ -11,7 +11,7 @@ const BLOCK_CHARS = 512; // about 128 tokens; servers use smaller blocks, so hal
 const BLOCKS_MAX = 16_384; // two million tokens, more than any model's context
 
 /** Splits a prompt into blocks and returns their chained hashes, including that of a shorter last block. */
-export function blocksOf(parts: readonly string[]): number[] {
+export function hashPromptBlocks(parts: readonly string[]): number[] {
   const blocks: number[] = [];
   const hash = new Int32Array(2);
   let rest = '';
@@ -32,35 +32,35 @@ export function blocksOf(parts: readonly string[]): number[] {
 
 export class PrefixIndex {
   readonly #blocksMax: number;
-  #held = new Set<number>();
+  #blocks = new Set<number>();
   // A long-lived iterator that points at the oldest entry. A new one would have to skip all the deleted entries first.
-  #oldest = this.#held.values();
+  #oldest = this.#blocks.values();
 
   constructor(blocksMax: number) {
     this.#blocksMax = blocksMax;
   }
 
   get size(): number {
-    return this.#held.size;
+    return this.#blocks.size;
   }
 
   /** The number of leading blocks that are cached. */
-  held(blocks: readonly number[]): number {
+  cachedPrefixLength(blocks: readonly number[]): number {
     let count = 0;
-    while (count < blocks.length && this.#held.has(blocks[count]!)) count += 1;
+    while (count < blocks.length && this.#blocks.has(blocks[count]!)) count += 1;
     return count;
   }
 
   touch(blocks: readonly number[]): void {
     for (let i = blocks.length - 1; i >= 0; i--) {
-      this.#held.delete(blocks[i]!);
-      this.#held.add(blocks[i]!);
-      if (this.#held.size > this.#blocksMax) this.#held.delete(this.#oldest.next().value!);
+      this.#blocks.delete(blocks[i]!);
+      this.#blocks.add(blocks[i]!);
+      if (this.#blocks.size > this.#blocksMax) this.#blocks.delete(this.#oldest.next().value!);
     }
   }
 
   clear(): void {
-    this.#held = new Set();
-    this.#oldest = this.#held.values();
+    this.#blocks = new Set();
+    this.#oldest = this.#blocks.values();
   }
 }

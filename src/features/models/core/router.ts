@@ -13,11 +13,11 @@
  */
 import type { inference } from '../contracts/index.ts';
 import type { Admission } from '../../../core/structures/index.ts';
-import { FairLine } from './fair-line.ts';
+import { FairQueue } from './fair-line.ts';
 import { KvMarket } from './kv-market.ts';
-import { type Reading, Server, SILENCES_MAX } from './server.ts';
+import { type Prefill, Server, FAILED_CHECKS_MAX } from './server.ts';
 
-type Ask = inference.Ask;
+type Ask = inference.InferenceRequest;
 type End = inference.End;
 type Step<A> = inference.Step<A>;
 
@@ -31,21 +31,21 @@ export interface RouterOptions {
   readonly waitingMax: number;
 }
 
-interface Place {
+interface RequestState {
   /** The key of its queue. Requests in one queue can go to the same servers, which avoids head-of-line blocking. */
   line: string;
   /** The servers that have failed or rejected it. */
   readonly tried: Set<number>;
   failures: number;
-  sent: Sent | null;
+  sent: Dispatch | null;
   /** The fraction of its prompt that each server had cached when it first entered the market. */
   cached?: readonly number[];
 }
 
-interface Sent {
+interface Dispatch {
   readonly server: number;
   readonly admission: Admission;
-  readonly reading: Reading;
+  readonly reading: Prefill;
   /** The KV-cache tokens reserved on that server. */
   readonly tokens: number;
   isBegun: boolean;
@@ -56,19 +56,19 @@ const FAILURES_MAX = 3; // stops a request that crashes servers from reaching al
 export class Router<A extends Ask> {
   readonly #servers: readonly Server[];
   readonly #atOnce: number;
-  readonly #line: FairLine<A>;
+  readonly #queue: FairQueue<A>;
   readonly #market = new KvMarket<A>();
-  readonly #places = new Map<A, Place>();
+  readonly #requests = new Map<A, RequestState>();
   readonly #due: Step<A>[] = [];
 
   constructor({ servers, atOnce, cacheBlocks, waitingMax }: RouterOptions) {
     this.#servers = Array.from({ length: servers }, () => new Server(cacheBlocks));
     this.#atOnce = atOnce;
-    this.#line = new FairLine(waitingMax);
+    this.#queue = new FairQueue(waitingMax);
   }
 
   get waiting(): number {
-    return this.#line.size;
+    return this.#queue.size;
   }
 
   /** Sets a server's KV-cache budget. Requests in progress keep what they have reserved. */
@@ -77,11 +77,11 @@ export class Router<A extends Ask> {
   }
 
   /** Queues a new request. */
-  ask(ask: A): void {
+  enqueue(ask: A): void {
     if ((ask.tokensMin ?? 0) > this.#largestBudget(ask)) return void this.#due.push(this.#refuse(ask));
-    const place: Place = { line: '', tried: new Set(), failures: 0, sent: null };
-    this.#places.set(ask, place);
-    this.#wait(ask, place);
+    const state: RequestState = { line: '', tried: new Set(), failures: 0, sent: null };
+    this.#requests.set(ask, state);
+    this.#addToQueue(ask, state);
   }
 
   /** Returns the next step to perform, or null if there is none until a request ends or time passes. */
@@ -89,25 +89,25 @@ export class Router<A extends Ask> {
     for (let due; (due = this.#due.shift()) !== undefined;)
       if (due.kind !== 'cut' || this.#isWaitingFor(due.ask, due.server)) return due;
     // Servers that are reserved for an earlier request, so that small requests cannot starve a large one.
-    const kept = new Set<number>();
+    const reservedServers = new Set<number>();
     let best: number | 'none' | null = null;
-    const fits = (ask: A): boolean => (best = this.#bestFor(ask, kept, now)) !== null;
-    const sale = this.#line.size > 1 ? this.#market.auction(now) : null;
+    const fits = (ask: A): boolean => (best = this.#bestServer(ask, reservedServers, now)) !== null;
+    const sale = this.#queue.size > 1 ? this.#market.auction(now) : null;
     if (sale !== null && fits(sale.ask) && best !== null) {
-      this.#line.remove(this.#places.get(sale.ask)!.line, sale.ask);
+      this.#queue.remove(this.#requests.get(sale.ask)!.line, sale.ask);
       if (best === 'none') return this.#refuse(sale.ask);
       this.#market.settle(sale, now);
       return { ...this.#send(sale.ask, best, now), price: sale.price };
     }
-    const ask = this.#line.take(fits, this.#hasBudget() ? (each) => this.#shareOf(each, now) : undefined);
+    const ask = this.#queue.take(fits, this.#hasBudget() ? (each) => this.#marketShare(each, now) : undefined);
     if (ask === null || best === null) return null;
-    if (kept.size === 0) this.#market.reopenLane();
+    if (reservedServers.size === 0) this.#market.reopenAuction();
     return best === 'none' ? this.#refuse(ask) : this.#send(ask, best, now);
   }
 
   /** Reports that the response has started. The request can no longer be retried on another server. */
   begun(ask: A, now: number): void {
-    const sent = this.#places.get(ask)?.sent ?? null;
+    const sent = this.#requests.get(ask)?.sent ?? null;
     if (sent === null || sent.isBegun) return;
     sent.isBegun = true;
     this.#servers[sent.server]!.begun(sent.reading, now);
@@ -117,89 +117,89 @@ export class Router<A extends Ask> {
    * Reports how a request ended. Returns true if it was queued again for another server. `restMs` is a busy server's retry delay.
    */
   ended(ask: A, end: End, now: number, restMs = 0): boolean {
-    const place = this.#places.get(ask);
-    if (place === undefined) return false;
-    const { sent, tried } = place;
-    place.sent = null;
+    const state = this.#requests.get(ask);
+    if (state === undefined) return false;
+    const { sent, tried } = state;
+    state.sent = null;
     this.#market.leave(ask);
-    if (sent === null) this.#line.remove(place.line, ask);
+    if (sent === null) this.#queue.remove(state.line, ask);
     else {
       const server = this.#servers[sent.server]!;
       server.ended(sent.reading, end === 'done' || sent.isBegun);
       if (end === 'left') server.kv.releaseSoon(sent.tokens, now);
       else server.kv.release(sent.tokens);
-      if (end === 'busy') server.restsUntil = Math.max(server.restsUntil, now + restMs);
-      if (end === 'gone') this.#giveUp(server, now);
+      if (end === 'busy') server.busyUntil = Math.max(server.busyUntil, now + restMs);
+      if (end === 'gone') this.#markDown(server, now);
       else if (end !== 'left') this.#report(server, sent.admission, end !== 'failed', now);
       tried.add(sent.server);
-      place.failures += end === 'failed' ? 1 : 0;
-      const isOver = end === 'done' || end === 'left' || sent.isBegun || place.failures === FAILURES_MAX;
+      state.failures += end === 'failed' ? 1 : 0;
+      const isOver = end === 'done' || end === 'left' || sent.isBegun || state.failures === FAILURES_MAX;
       if (!isOver && this.#eligible(ask, now).length > 0) {
-        this.#wait(ask, place);
+        this.#addToQueue(ask, state);
         return true;
       }
     }
-    this.#places.delete(ask);
+    this.#requests.delete(ask);
     return false;
   }
 
   /** Reports the result of a health check: whether the server answered, and its models, or null if it listed none. */
-  heard(index: number, answered: boolean, models: readonly string[] | null, now: number): void {
+  recordHealthCheck(index: number, answered: boolean, models: readonly string[] | null, now: number): void {
     const server = this.#servers[index]!;
     if (models !== null) server.models = new Set(models);
-    server.silences = answered ? 0 : server.silences + 1;
+    server.failedChecks = answered ? 0 : server.failedChecks + 1;
     // A health check says little about inference, so it only counts as the probe of a half-open circuit breaker.
     if (answered && server.state(now) === 'half-open') this.#report(server, server.breaker.admit(now), true, now);
-    if (server.silences < SILENCES_MAX) return;
-    this.#giveUp(server, now);
-    for (const [ask, { sent }] of this.#places) if (sent?.server === index) this.#due.push({ kind: 'cut', ask, server: index });
+    if (server.failedChecks < FAILED_CHECKS_MAX) return;
+    this.#markDown(server, now);
+    for (const [ask, { sent }] of this.#requests) if (sent?.server === index) this.#due.push({ kind: 'cut', ask, server: index });
   }
 
   /** The servers that are up and have the model. */
   serving(model: string, now: number): readonly number[] {
-    return this.#having({ model }).filter((i) => this.#servers[i]!.state(now) === 'closed');
+    return this.#serversWithModel({ model }).filter((i) => this.#servers[i]!.state(now) === 'closed');
   }
 
-  picture(now: number): inference.ServerPicture[] {
+  snapshot(now: number): inference.ServerSnapshot[] {
     return this.#servers.map((server) => ({
-      state: server.state(now) !== 'closed' ? 'down' : server.restsUntil > now ? 'busy' : 'up',
+      state: server.state(now) !== 'closed' ? 'down' : server.busyUntil > now ? 'busy' : 'up',
       running: server.running,
       blockMs: server.blockMs,
       ...(server.kv.capacity === Infinity ? {} : { kvBudget: server.kv.capacity, kvReserved: server.kv.reserved(now) }),
     }));
   }
 
-  #wait(ask: A, place: Place): void {
+  #addToQueue(ask: A, state: RequestState): void {
     const { tokens = 0 } = ask;
     // A request that needs no tokens does not wait behind one that does.
-    place.line = [ask.caller, ask.model, tokens > 0, ...place.tried].join('\n');
-    if (this.#line.size === 0) this.#market.reopenLane();
+    state.line = [ask.caller, ask.model, tokens > 0, ...state.tried].join('\n');
+    if (this.#queue.size === 0) this.#market.reopenAuction();
     this.#market.enter(ask);
-    const refused = this.#line.add(
-      place.line,
+    const refused = this.#queue.add(
+      state.line,
       ask,
       tokens > 0 ? Math.min(tokens, this.#largestBudget(ask)) : ask.blocks.length + 1,
     );
     if (refused === null) return;
     this.#market.leave(refused);
-    this.#places.delete(refused);
+    this.#requests.delete(refused);
     this.#due.push({ kind: 'refuse', ask: refused, why: 'full' });
   }
 
   #send(ask: A, index: number, now: number): Step<A> & { kind: 'send' } {
     const server = this.#servers[index]!;
-    const held = server.cache.held(ask.blocks);
+    const held = server.cache.cachedPrefixLength(ask.blocks);
     const admission = server.breaker.admit(now);
     const tokens = server.kv.reserve(ask.tokens ?? 0);
     this.#market.leave(ask);
-    this.#places.get(ask)!.sent = { server: index, admission, tokens, isBegun: false, reading: server.send(ask, now) };
+    this.#requests.get(ask)!.sent = { server: index, admission, tokens, isBegun: false, reading: server.send(ask, now) };
     return { kind: 'send', ask, server: index, held };
   }
 
   /** Rejects a request that no server can take. */
   #refuse(ask: A): Step<A> {
     this.#market.leave(ask);
-    this.#places.delete(ask);
+    this.#requests.delete(ask);
     const budget = this.#largestBudget(ask);
     return (ask.tokensMin ?? 0) > budget
       ? { kind: 'refuse', ask, why: 'too-large', budget }
@@ -207,25 +207,25 @@ export class Router<A extends Ask> {
   }
 
   #largestBudget(ask: A): number {
-    return Math.max(...this.#having(ask).map((i) => this.#servers[i]!.kv.capacity));
+    return Math.max(...this.#serversWithModel(ask).map((i) => this.#servers[i]!.kv.capacity));
   }
 
   #report(server: Server, admission: Admission, ok: boolean, now: number): void {
     if (admission.ok && server.breaker.report(admission.permit, ok, now) === 'open') server.cache.clear();
   }
 
-  #giveUp(server: Server, now: number): void {
+  #markDown(server: Server, now: number): void {
     server.breaker.trip(now);
     server.cache.clear(); // a restarted server has an empty cache
   }
 
   #isWaitingFor(ask: A, server: number): boolean {
-    const sent = this.#places.get(ask)?.sent;
+    const sent = this.#requests.get(ask)?.sent;
     return sent?.server === server && !sent.isBegun;
   }
 
   /** The servers that list the model. If none does, all servers, because some accept any model name. */
-  #having({ model }: Pick<Ask, 'model'>): readonly number[] {
+  #serversWithModel({ model }: Pick<Ask, 'model'>): readonly number[] {
     const all = this.#servers.map((_, i) => i);
     const having = all.filter((i) => this.#servers[i]!.models?.has(model) === true);
     return having.length > 0 ? having : all;
@@ -233,18 +233,18 @@ export class Router<A extends Ask> {
 
   /** The servers that could take the request once they have capacity. */
   #eligible(ask: A, now: number): readonly number[] {
-    const { tried } = this.#places.get(ask)!;
-    const capacityOf = (i: number): number => this.#servers[i]!.kv.capacity;
+    const { tried } = this.#requests.get(ask)!;
+    const kvCapacity = (i: number): number => this.#servers[i]!.kv.capacity;
     const up = this.serving(ask.model, now).filter((i) => !tried.has(i));
-    const needed = Math.max(ask.tokensMin ?? 0, Math.min(ask.tokens ?? 0, Math.max(0, ...up.map(capacityOf))));
-    return up.filter((i) => capacityOf(i) >= needed);
+    const needed = Math.max(ask.tokensMin ?? 0, Math.min(ask.tokens ?? 0, Math.max(0, ...up.map(kvCapacity))));
+    return up.filter((i) => kvCapacity(i) >= needed);
   }
 
   /**
    * The best server for a request, or `none` if no server is eligible. Returns null if the request has to wait, and then adds the
-   * server with the most free tokens to `kept`.
+   * server with the most free tokens to `reservedServers`.
    */
-  #bestFor(ask: A, kept: Set<number>, now: number): number | 'none' | null {
+  #bestServer(ask: A, reservedServers: Set<number>, now: number): number | 'none' | null {
     const eligible = this.#eligible(ask, now);
     if (eligible.length === 0) return 'none';
     const { tokens = 0 } = ask;
@@ -253,13 +253,13 @@ export class Router<A extends Ask> {
     let [least, most] = [Infinity, -Infinity];
     for (const i of eligible) {
       const server = this.#servers[i]!;
-      if (tokens > 0 && kept.has(i)) continue;
+      if (tokens > 0 && reservedServers.has(i)) continue;
       if (server.kv.free(now) > most) [emptiest, most] = [i, server.kv.free(now)];
-      if (server.running >= this.#atOnce || server.restsUntil > now || !server.kv.fits(tokens, now)) continue;
+      if (server.running >= this.#atOnce || server.busyUntil > now || !server.kv.fits(tokens, now)) continue;
       const cost = server.cost(ask.blocks, now);
       if (cost < least) [best, least] = [i, cost];
     }
-    if (best === null && emptiest !== null && tokens > 0) kept.add(emptiest);
+    if (best === null && emptiest !== null && tokens > 0) reservedServers.add(emptiest);
     return best;
   }
 
@@ -268,18 +268,18 @@ export class Router<A extends Ask> {
   }
 
   /** The request's share of the KV-cache market. A token is worth up to twice as much on a server that has the prompt cached. */
-  #shareOf(ask: A, now: number): number {
-    const demands = this.#line.heads().flatMap((head) => {
+  #marketShare(ask: A, now: number): number {
+    const demands = this.#queue.heads().flatMap((head) => {
       const eligible = new Set((head.tokens ?? 0) > 0 ? this.#eligible(head, now) : []);
       if (eligible.size === 0) return [];
-      const place = this.#places.get(head)!;
-      place.cached ??= this.#servers.map(({ cache }) => cache.held(head.blocks) / Math.max(1, head.blocks.length));
-      return { ask: head, values: place.cached.map((share, i) => (eligible.has(i) ? 1 + share : 0)) };
+      const state = this.#requests.get(head)!;
+      state.cached ??= this.#servers.map(({ cache }) => cache.cachedPrefixLength(head.blocks) / Math.max(1, head.blocks.length));
+      return { ask: head, values: state.cached.map((share, i) => (eligible.has(i) ? 1 + share : 0)) };
     });
     if (!demands.some((demand) => demand.ask === ask)) return 1;
     const capacities = this.#servers.map(({ kv }) => kv.capacity);
     const largest = Math.max(...capacities.filter((tokens) => tokens < Infinity));
     const supply = capacities.map((tokens) => Math.min(tokens, largest));
-    return this.#market.shareOf(ask, demands, supply, now);
+    return this.#market.equilibriumShare(ask, demands, supply, now);
   }
 }

@@ -21,12 +21,12 @@ const BREAKER_RULES = {
   probeMs: 10_000,
 } as const;
 /** The number of consecutive failed health checks after which a server is marked down. */
-export const SILENCES_MAX = 3;
+export const FAILED_CHECKS_MAX = 3;
 const BLOCK_MS = 1; // the initial estimate; optimistic, so that every server is tried
-const MEMORY = 0.95; // the weight that earlier measurements keep; about 20 requests count
+const DECAY = 0.95; // the weight that earlier measurements keep; about 20 requests count
 
 /** The prefill of one request. `work` is in blocks, and `isAwaited` is true until a stream's first token arrives. */
-export interface Reading {
+export interface Prefill {
   readonly at: number;
   readonly work: number;
   readonly dueAt: number;
@@ -40,15 +40,15 @@ export class Server {
   /** The models that the server lists, or null if it never listed any. */
   models: ReadonlySet<string> | null = null;
   /** The number of consecutive health checks that it has failed. */
-  silences: number = SILENCES_MAX - 1; // a new server is marked down if it fails its first check
+  failedChecks: number = FAILED_CHECKS_MAX - 1; // a new server is marked down if it fails its first check
   /** The number of requests in progress. */
   running = 0;
   /** The time until which an overloaded server asked to get no requests. */
-  restsUntil = 0;
+  busyUntil = 0;
   /** The estimated time at which it will have prefilled all prompts sent so far. */
   #freeAt = 0;
   /** The sum of all corrections to `#freeAt`: how much later first tokens came than predicted. */
-  #laterMs = 0;
+  #correctionMs = 0;
   /** The number of streams that have not produced their first token. */
   #awaited = 0;
   #begunAt = 0;
@@ -73,42 +73,42 @@ export class Server {
    * block; otherwise all short prompts would go to a server that is only slightly faster.
    */
   cost(blocks: readonly number[], now: number): number {
-    const unread = blocks.length - this.cache.held(blocks);
+    const uncached = blocks.length - this.cache.cachedPrefixLength(blocks);
     const waitMs = this.#freeAt - now;
     // Assume that an overdue first token takes as long again, so that a hung server does not look idle.
     const expectedMs = waitMs < 0 ? (this.#awaited > 0 ? -waitMs : 0) : waitMs;
-    return expectedMs + (unread + this.running) * this.blockMs;
+    return expectedMs + (uncached + this.running) * this.blockMs;
   }
 
-  send({ blocks, isStream }: inference.Ask, now: number): Reading {
-    const work = blocks.length - this.cache.held(blocks) + 1; // the first token counts as one block
+  send({ blocks, isStream }: inference.InferenceRequest, now: number): Prefill {
+    const work = blocks.length - this.cache.cachedPrefixLength(blocks) + 1; // the first token counts as one block
     this.cache.touch(blocks);
     this.running += 1;
     this.#awaited += isStream ? 1 : 0;
     this.#freeAt = Math.max(now, this.#freeAt) + work * this.blockMs;
-    return { at: now, work, dueAt: this.#freeAt - this.#laterMs, isAwaited: isStream };
+    return { at: now, work, dueAt: this.#freeAt - this.#correctionMs, isAwaited: isStream };
   }
 
   /**
    * Updates the speed and the backlog when a response starts. Only streams show the prefill time, which counts from the later of
    * the request's arrival and the previous first token.
    */
-  begun(reading: Reading, now: number): void {
-    if (!reading.isAwaited) return;
-    this.#measuredMs = this.#measuredMs * MEMORY + (now - Math.max(reading.at, this.#begunAt));
-    this.#measuredWork = this.#measuredWork * MEMORY + reading.work;
+  begun(prefill: Prefill, now: number): void {
+    if (!prefill.isAwaited) return;
+    this.#measuredMs = this.#measuredMs * DECAY + (now - Math.max(prefill.at, this.#begunAt));
+    this.#measuredWork = this.#measuredWork * DECAY + prefill.work;
     this.#begunAt = now;
-    const laterMs = now - (reading.dueAt + this.#laterMs);
+    const laterMs = now - (prefill.dueAt + this.#correctionMs);
     this.#freeAt += laterMs;
-    this.#laterMs += laterMs;
+    this.#correctionMs += laterMs;
     this.#awaited -= 1;
-    reading.isAwaited = false;
+    prefill.isAwaited = false;
   }
 
   /** Records the end of a request. `isRead` is false if its prompt was not prefilled, so that its work leaves the backlog. */
-  ended(reading: Reading, isRead: boolean): void {
+  ended(prefill: Prefill, isRead: boolean): void {
     this.running -= 1;
-    if (!isRead) this.#freeAt -= reading.work * this.blockMs;
-    if (reading.isAwaited) this.#awaited -= 1;
+    if (!isRead) this.#freeAt -= prefill.work * this.blockMs;
+    if (prefill.isAwaited) this.#awaited -= 1;
   }
 }

@@ -7,19 +7,19 @@
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { inference } from '../contracts/index.ts';
-import { answerHealth, type HealthServer, listen } from '../../../runtime/embedded/health-server.ts';
+import { handleHealthRequest, type HealthServer, listen } from '../../../runtime/embedded/health-server.ts';
 import { createGuardedServer, type GuardOptions } from '../../../runtime/embedded/http-guard.ts';
-import { exposition, type Metrics } from '../../../runtime/embedded/metrics.ts';
+import { formatPrometheus, type Metrics } from '../../../runtime/embedded/metrics.ts';
 import { retryAfterMs } from '../../../runtime/embedded/retry-after.ts';
-import { type Budgeted, KvAdmission, type KvOptions } from './kv-admission.ts';
-import { askModels, mergeModels, pickModel, toHeaders } from './models.ts';
-import { bidOf, PATHS, promptOf } from './prompt.ts';
-import { routeOf, serverNames } from './server-url.ts';
-import { count, emptyTally, serverSamples, type Tally } from './tally.ts';
+import { type BudgetedRouting, KvAdmission, type KvOptions } from './kv-admission.ts';
+import { fetchModels, mergeModels, pickModel, toHeaders } from './models.ts';
+import { parseBid, PATHS, parsePrompt } from './prompt.ts';
+import { routeUrl, serverNames } from './server-url.ts';
+import { recordUsage, emptyTally, serverSamples, type Tally } from './tally.ts';
 import { UsageReader } from './usage.ts';
 
 /** A request in progress. */
-export interface Call extends inference.Ask {
+export interface Call extends inference.InferenceRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Buffer;
@@ -32,17 +32,17 @@ export interface Call extends inference.Ask {
 }
 
 /** The routing decisions, without I/O. `Router` implements and documents these methods. */
-export interface Routing extends Budgeted {
-  ask(call: Call): void;
+export interface Routing extends BudgetedRouting {
+  enqueue(call: Call): void;
   next(now: number): inference.Step<Call> | null;
   begun(call: Call, now: number): void;
   ended(call: Call, end: inference.End, now: number, restMs?: number): boolean;
-  heard(server: number, answered: boolean, models: readonly string[] | null, now: number): void;
-  picture(now: number): inference.ServerPicture[];
+  recordHealthCheck(server: number, answered: boolean, models: readonly string[] | null, now: number): void;
+  snapshot(now: number): inference.ServerSnapshot[];
   readonly waiting: number;
 }
 
-export interface FrontOptions {
+export interface ProxyOptions {
   /** The servers' base URLs, without `/v1`. */
   readonly servers: readonly URL[];
   readonly routing: Routing;
@@ -60,22 +60,22 @@ const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen images
 const HELD_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each is buffered until it is answered
 const REQUESTS_PER_SECOND = 2_000;
 const ARRIVAL_MS_MAX = 60_000; // the time limit for receiving a whole request
-const BEGIN_MS_MAX = 600_000; // until the first byte; long for unstreamed responses, and health checks find dead servers
+const FIRST_BYTE_MS_MAX = 600_000; // until the first byte; long for unstreamed responses, and health checks find dead servers
 const PAUSE_MS_MAX = 120_000; // the longest pause within a response
-const REST_MS = 1_000; // the wait after a busy response without Retry-After
-const REST_MS_MAX = 30_000;
+const RETRY_AFTER_MS = 1_000; // the wait after a busy response without Retry-After
+const RETRY_AFTER_MS_MAX = 30_000;
 const MINUTE_MS = 60_000; // the window of the latency quantiles
-const TURN_MS = 250; // how often routing runs without an event, for example to notice that a wait has ended
+const DISPATCH_INTERVAL_MS = 250; // how often routing runs without an event, for example to notice that a wait has ended
 /** Error codes that mean that the server is unreachable and nothing was sent. */
-const ABSENT: ReadonlySet<string> = new Set(['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EHOSTDOWN']);
+const UNREACHABLE_CODES: ReadonlySet<string> = new Set(['ECONNREFUSED', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EHOSTDOWN']);
 /**
  * Headers that are not forwarded: hop-by-hop ones, those that the sender sets, and the proxy's own. Without `accept-encoding`,
  * responses are uncompressed, so their token counts can be read.
  */
-const OWN_HEADERS =
+const UNFORWARDED_HEADERS =
   /^(connection|keep-alive|proxy-.*|te|trailer|transfer-encoding|upgrade|host|content-length|expect|accept-encoding|x-skein-(client|bid))$/;
 
-export interface ModelFront extends HealthServer {
+export interface ModelProxy extends HealthServer {
   /** The servers' display names. Like `tallies`, they are in the order of the servers. */
   readonly names: readonly string[];
   readonly tallies: readonly Readonly<Tally>[];
@@ -85,10 +85,10 @@ export interface ModelFront extends HealthServer {
   drain(): Promise<void>;
 }
 
-export async function serveModels(options: FrontOptions): Promise<ModelFront> {
-  const front = new Front(options);
-  await front.look();
-  const [unsized] = front.unsized();
+export async function serveModels(options: ProxyOptions): Promise<ModelProxy> {
+  const proxy = new ProxyServer(options);
+  await proxy.checkHealth();
+  const [unsized] = proxy.serversWithoutBudget();
   if (unsized !== undefined)
     throw new Error(`the model server ${unsized} does not report the size of its KV cache; give its budget in tokens`);
   const guard: GuardOptions = {
@@ -99,23 +99,23 @@ export async function serveModels(options: FrontOptions): Promise<ModelFront> {
     credentialOf: () => undefined, // the model servers check API keys
     refuse: (response, status, message) => refuse(response, status === 421 ? 403 : status, message),
   };
-  const server = createGuardedServer(guard, (request, response) => front.answer(request, response));
+  const server = createGuardedServer(guard, (request, response) => proxy.answer(request, response));
   const open = await listen(server, options.port, options.host);
   const timers = [
-    setInterval(() => void front.look(), options.lookMs),
+    setInterval(() => void proxy.checkHealth(), options.lookMs),
     setInterval(() => {
-      front.turn();
-      if (front.isEnding) server.closeIdleConnections();
-    }, TURN_MS),
+      proxy.dispatch();
+      if (proxy.isEnding) server.closeIdleConnections();
+    }, DISPATCH_INTERVAL_MS),
     setInterval(() => options.metrics.turn(), MINUTE_MS),
   ];
   return {
     address: open.address,
-    names: front.names,
-    tallies: front.tallies,
-    refused: () => front.refused,
+    names: proxy.names,
+    tallies: proxy.tallies,
+    refused: () => proxy.refused,
     drain: () => {
-      front.isEnding = true;
+      proxy.isEnding = true;
       return new Promise((resolve) => server.close(() => resolve()));
     },
     close: () => {
@@ -125,8 +125,8 @@ export async function serveModels(options: FrontOptions): Promise<ModelFront> {
   };
 }
 
-class Front {
-  readonly #options: FrontOptions;
+class ProxyServer {
+  readonly #options: ProxyOptions;
   readonly #routing: Routing;
   readonly #metrics: Metrics;
   readonly #kv: KvAdmission | null;
@@ -138,52 +138,52 @@ class Front {
   #auctions = 0;
   #credits = 0;
 
-  constructor(options: FrontOptions) {
+  constructor(options: ProxyOptions) {
     this.#options = options;
     this.#routing = options.routing;
     this.#metrics = options.metrics;
     this.names = serverNames(options.servers);
     this.tallies = options.servers.map(emptyTally);
     this.#kv = options.kv === null ? null : new KvAdmission(options.servers, options.kv, options.routing);
-    this.#metrics.gauges(() => this.#measured());
+    this.#metrics.gauges(() => this.#gauges());
   }
 
   answer(request: IncomingMessage, response: ServerResponse): void {
     if (request.headers.origin !== undefined) return refuse(response, 403, 'requests from browsers are not allowed');
     // The model servers' own name for the readiness check.
     if (request.url === '/health' || request.url === '/v1/health') request.url = '/readyz';
-    const metrics = (): string => exposition(this.#metrics.read());
-    if (answerHealth(request, response, metrics, () => this.#readiness())) return;
+    const metrics = (): string => formatPrometheus(this.#metrics.read());
+    if (handleHealthRequest(request, response, metrics, () => this.#readiness())) return;
     const path = (request.url ?? '').replace(/\?.*$/, '');
     const listing = request.method === 'GET' ? /^(?:\/v1)?\/models(?:\/(.+))?$/.exec(path) : null;
     if (listing !== null) return void this.#models(request, response, listing[1]);
     if (request.method !== 'POST' || !PATHS.includes(path))
       return refuse(response, 404, `unknown route ${request.method} ${path}; use GET /v1/models or POST ${PATHS.join(', ')}`);
     if (this.isEnding) return refuse(response, 503, 'the proxy is shutting down');
-    void this.#take(path, request, response);
+    void this.#acceptRequest(path, request, response);
   }
 
   /** Checks the health and the models of each server, without an API key. */
-  async look(): Promise<void> {
+  async checkHealth(): Promise<void> {
     await Promise.all(
       this.#options.servers.map(async (server, i) => {
-        const { status, models } = await askModels(server, {}, this.#options.lookMs);
+        const { status, models } = await fetchModels(server, {}, this.#options.lookMs);
         const isUp = status !== null && status < 500;
         if (isUp) await this.#kv?.refresh(i, this.#options.lookMs);
-        this.#routing.heard(i, isUp, models?.map(({ id }) => id) ?? null, performance.now());
+        this.#routing.recordHealthCheck(i, isUp, models?.map(({ id }) => id) ?? null, performance.now());
       }),
     );
-    this.turn();
+    this.dispatch();
   }
 
   /** Servers that are up but have no budget although admission is on. */
-  unsized(): string[] {
-    const picture = this.#kv === null ? [] : this.#routing.picture(performance.now());
-    return picture.flatMap(({ state, kvBudget }, i) => (state !== 'down' && kvBudget === undefined ? this.names[i]! : []));
+  serversWithoutBudget(): string[] {
+    const snapshots = this.#kv === null ? [] : this.#routing.snapshot(performance.now());
+    return snapshots.flatMap(({ state, kvBudget }, i) => (state !== 'down' && kvBudget === undefined ? this.names[i]! : []));
   }
 
   /** Performs all steps that the routing has ready. */
-  turn(): void {
+  dispatch(): void {
     for (let step; (step = this.#routing.next(performance.now())) !== null;) {
       const { ask: call } = step;
       if (step.kind === 'send') {
@@ -209,7 +209,7 @@ class Front {
     }
   }
 
-  async #take(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #acceptRequest(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
     const at = performance.now();
     const chunks: Buffer[] = [];
     let bytes = 0;
@@ -229,17 +229,17 @@ class Front {
       request.resume();
     }
     const body = Buffer.concat(chunks);
-    const prompt = promptOf(path, request.headers, body);
+    const prompt = parsePrompt(path, request.headers, body);
     if (prompt === null) return refuse(response, 400, 'the request body is not a JSON object');
-    const bid = bidOf(request.headers);
+    const bid = parseBid(request.headers);
     if (bid === null)
       return refuse(
         response,
         400,
         `invalid x-skein-bid "${String(request.headers['x-skein-bid'])}": expected a number of credits, such as 25`,
       );
-    const headers = kept(request.headers);
-    const need = this.#kv === null ? {} : { bid, ...(await this.#kv.needOf(prompt, toHeaders(headers))) };
+    const headers = forwardedHeaders(request.headers);
+    const need = this.#kv === null ? {} : { bid, ...(await this.#kv.measureRequest(prompt, toHeaders(headers))) };
     if (response.destroyed) return; // the client left while its tokens were counted
     const { caller, model, isStream, parts } = prompt;
     const usesModel = prompt.kind !== 'counts';
@@ -257,14 +257,14 @@ class Front {
       at,
       cut: () => {
         this.#routing.ended(call, 'left', performance.now());
-        queueMicrotask(() => this.turn()); // a server may have been reserved for this request
+        queueMicrotask(() => this.dispatch()); // a server may have been reserved for this request
       },
     };
     response.once('close', () => {
       if (!response.writableFinished) call.cut('the client disconnected');
     });
-    this.#routing.ask(call);
-    this.turn();
+    this.#routing.enqueue(call);
+    this.dispatch();
   }
 
   #send(call: Call, index: number, held: number, price?: number): void {
@@ -273,7 +273,7 @@ class Front {
     const server = this.#options.servers[index]!;
     const [name, tally] = [this.names[index]!, this.tallies[index]!];
     const usage = new UsageReader();
-    const waiting = call.cut;
+    const cancelQueued = call.cut;
     let isBegun = false;
     // `asked`: in progress at this server. `told`: its end was reported to the routing. `moved`: queued for another server.
     let state: 'asked' | 'told' | 'moved' = 'asked';
@@ -281,11 +281,11 @@ class Front {
     const end = (how: inference.End, restMs?: number): boolean => {
       tally[how] += 1;
       state = this.#routing.ended(call, how, performance.now(), restMs) ? 'moved' : 'told';
-      if (state === 'moved') call.cut = waiting;
-      queueMicrotask(() => this.turn());
+      if (state === 'moved') call.cut = cancelQueued;
+      queueMicrotask(() => this.dispatch());
       return state === 'moved';
     };
-    const broken = (why: string, how: inference.End = 'failed'): void => {
+    const onBroken = (why: string, how: inference.End = 'failed'): void => {
       if (state === 'moved' || (state === 'asked' && end(response.destroyed ? 'left' : how))) return;
       if (isBegun) response.destroy(); // a clean end would look like a complete response
       else refuse(response, 502, `${name} did not respond: ${why}`);
@@ -293,16 +293,16 @@ class Front {
     const { request: send } = process.getBuiltinModule(server.protocol === 'https:' ? 'node:https' : 'node:http');
     const headers = { ...call.headers, 'content-length': String(body.length), 'accept-encoding': 'identity' };
     // Use a new connection: a kept-alive one that the server closes just as it is reused would look like a server failure.
-    const outgoing = send(routeOf(server, call.path), {
+    const outgoing = send(routeUrl(server, call.path), {
       method: 'POST',
       headers,
       agent: false,
     });
     call.cut = (why) => void outgoing.destroy(new Error(why));
     outgoing.on('error', (error: NodeJS.ErrnoException) =>
-      broken(error.message, ABSENT.has(error.code ?? '') ? 'gone' : 'failed'),
+      onBroken(error.message, UNREACHABLE_CODES.has(error.code ?? '') ? 'gone' : 'failed'),
     );
-    outgoing.setTimeout(BEGIN_MS_MAX, () => call.cut(`no data for ${(isBegun ? PAUSE_MS_MAX : BEGIN_MS_MAX) / 1000} s`));
+    outgoing.setTimeout(FIRST_BYTE_MS_MAX, () => call.cut(`no data for ${(isBegun ? PAUSE_MS_MAX : FIRST_BYTE_MS_MAX) / 1000} s`));
     outgoing.on('response', (incoming) => {
       incoming.on('error', () => {}); // handled by `close`, which follows
       const { statusCode: status = 502, headers: answered } = incoming;
@@ -311,7 +311,7 @@ class Front {
       // A 501 means that the server was started without this route, not that it is failing.
       if (
         (isBusy || (status >= 500 && status !== 501)) &&
-        end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? REST_MS, REST_MS_MAX))
+        end(isBusy ? 'busy' : 'failed', Math.min(restMs ?? RETRY_AFTER_MS, RETRY_AFTER_MS_MAX))
       )
         return void outgoing.destroy();
       // Send the headers only with the first chunk. Until then another server can still take over.
@@ -322,7 +322,7 @@ class Front {
         this.#routing.begun(call, performance.now());
         if (call.isStream && state === 'asked')
           this.#metrics.measure('skein_inference_first_word_ms', performance.now() - call.at);
-        response.writeHead(status, { ...kept(answered), 'x-skein-server': name, ...paid });
+        response.writeHead(status, { ...forwardedHeaders(answered), 'x-skein-server': name, ...paid });
       };
       incoming.on('data', (chunk: Buffer) => {
         begin();
@@ -332,50 +332,50 @@ class Front {
         response.once('drain', () => incoming.resume());
       });
       incoming.once('close', () => {
-        if (!incoming.complete) return broken('the connection closed early');
+        if (!incoming.complete) return onBroken('the connection closed early');
         begin();
         response.end();
         if (state !== 'asked') return; // an error response that was forwarded, and is already counted
         end('done');
-        if (call.usesModel) count(tally, usage, held / Math.max(1, call.blocks.length));
+        if (call.usesModel) recordUsage(tally, usage, held / Math.max(1, call.blocks.length));
       });
     });
     outgoing.end(body);
   }
 
   async #models(request: IncomingMessage, response: ServerResponse, name?: string): Promise<void> {
-    const headers = kept(request.headers);
-    const answers = await Promise.all(this.#options.servers.map((server) => askModels(server, headers, this.#options.lookMs)));
+    const headers = forwardedHeaders(request.headers);
+    const answers = await Promise.all(this.#options.servers.map((server) => fetchModels(server, headers, this.#options.lookMs)));
     for (const [i, { models }] of answers.entries())
-      if (models !== null) this.#routing.heard(i, true, models.map(({ id }) => id), performance.now()); // prettier-ignore
+      if (models !== null) this.#routing.recordHealthCheck(i, true, models.map(({ id }) => id), performance.now()); // prettier-ignore
     const { status, body } = name === undefined ? mergeModels(answers) : pickModel(answers, name);
     response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
   }
 
-  *#measured(): Iterable<readonly [string, number]> {
+  *#gauges(): Iterable<readonly [string, number]> {
     yield ['skein_inference_waiting', this.#routing.waiting];
     yield ['skein_inference_refused_total', this.refused];
-    const picture = this.#routing.picture(performance.now());
-    for (const [i, name] of this.names.entries()) yield* serverSamples(name, this.tallies[i]!, picture[i]!);
+    const snapshots = this.#routing.snapshot(performance.now());
+    for (const [i, name] of this.names.entries()) yield* serverSamples(name, this.tallies[i]!, snapshots[i]!);
     if (this.#kv === null) return;
     yield ['skein_inference_auctions_total', this.#auctions];
     yield ['skein_inference_auction_credits_total', this.#credits];
   }
 
-  #readiness(): ReturnType<Parameters<typeof answerHealth>[3]> {
-    const down = this.#routing.picture(performance.now()).flatMap(({ state }, i) => (state === 'down' ? [i] : []));
+  #readiness(): ReturnType<Parameters<typeof handleHealthRequest>[3]> {
+    const down = this.#routing.snapshot(performance.now()).flatMap(({ state }, i) => (state === 'down' ? [i] : []));
     const reasons = [
       ...down.map((i) => `${this.names[i]!} is not responding`),
-      ...this.unsized().map((name) => `${name} does not report the size of its KV cache and has no budget`),
+      ...this.serversWithoutBudget().map((name) => `${name} does not report the size of its KV cache and has no budget`),
     ];
     return { status: reasons.length === 0 ? 'ready' : down.length < this.names.length ? 'degraded' : 'not-ready', reasons };
   }
 }
 
-function kept(headers: IncomingMessage['headers']): Record<string, string | string[]> {
+function forwardedHeaders(headers: IncomingMessage['headers']): Record<string, string | string[]> {
   return Object.fromEntries(
     Object.entries(headers).filter(
-      (pair): pair is [string, string | string[]] => pair[1] !== undefined && !OWN_HEADERS.test(pair[0]),
+      (pair): pair is [string, string | string[]] => pair[1] !== undefined && !UNFORWARDED_HEADERS.test(pair[0]),
     ),
   );
 }

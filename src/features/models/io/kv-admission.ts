@@ -11,19 +11,19 @@ export interface KvOptions {
   readonly weights: ReadonlyMap<string, number>;
 }
 
-export interface Budgeted {
+export interface BudgetedRouting {
   setBudget(server: number, tokens: number): void;
   /** The servers that are up and have the model. */
   serving(model: string, now: number): readonly number[];
 }
 
 export class KvAdmission {
-  readonly #routing: Budgeted;
+  readonly #routing: BudgetedRouting;
   readonly #weights: KvOptions['weights'];
   readonly #capacities: readonly (KvCapacity | null)[];
   readonly #counter: TokenCounter;
 
-  constructor(servers: readonly URL[], { budgets, weights }: KvOptions, routing: Budgeted) {
+  constructor(servers: readonly URL[], { budgets, weights }: KvOptions, routing: BudgetedRouting) {
     this.#routing = routing;
     this.#weights = weights;
     this.#capacities = servers.map((server, i) => (budgets[i] === 'auto' ? new KvCapacity(server) : null));
@@ -39,7 +39,7 @@ export class KvAdmission {
     if (tokens !== null) this.#routing.setBudget(server, tokens);
   }
 
-  async needOf(prompt: Prompt, headers: Headers): Promise<Pick<inference.Ask, 'tokens' | 'tokensMin' | 'weight'>> {
+  async measureRequest(prompt: Prompt, headers: Headers): Promise<Pick<inference.InferenceRequest, 'tokens' | 'tokensMin' | 'weight'>> {
     const need = await this.#counter.count(prompt, this.#routing.serving(prompt.model, performance.now()), headers);
     return { ...need, weight: this.#weights.get(prompt.client) ?? 1 };
   }

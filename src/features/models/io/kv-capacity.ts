@@ -1,5 +1,5 @@
 /** Reads the size of a model server's KV cache from the server. */
-import { routeOf } from './server-url.ts';
+import { routeUrl } from './server-url.ts';
 
 type Source = readonly [path: string, read: (body: string) => unknown];
 
@@ -27,7 +27,7 @@ export class KvCapacity {
     for (const source of this.#sources) {
       const [path, read] = source;
       // oxlint-disable-next-line no-await-in-loop -- the first answer ends the search
-      const tokens = await fetch(routeOf(this.#server, path), { signal, redirect: 'error' })
+      const tokens = await fetch(routeUrl(this.#server, path), { signal, redirect: 'error' })
         .then(async (response) => read(await response.text()))
         .catch(() => null);
       if (typeof tokens !== 'number' || !Number.isSafeInteger(tokens) || tokens <= 0) continue;

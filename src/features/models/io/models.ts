@@ -1,6 +1,6 @@
 /** Fetches `GET /v1/models` from the model servers, and merges their lists into the proxy's response. */
 import { unescape } from 'node:querystring';
-import { routeOf } from './server-url.ts';
+import { routeUrl } from './server-url.ts';
 
 interface Model {
   readonly id: string;
@@ -17,13 +17,13 @@ export interface ModelsAnswer {
 const MODELS_MAX = 10_000; // per server; LoRA adapters count as models
 
 /** Fetches a server's model list. `headers` carry the caller's API key, if there is one. */
-export async function askModels(
+export async function fetchModels(
   server: URL,
   headers: Readonly<Record<string, string | string[]>>,
   waitMs: number,
 ): Promise<ModelsAnswer> {
   try {
-    const [url, sent] = [routeOf(server, '/v1/models'), toHeaders(headers)];
+    const [url, sent] = [routeUrl(server, '/v1/models'), toHeaders(headers)];
     const response = await fetch(url, { headers: sent, signal: AbortSignal.timeout(waitMs), redirect: 'error' });
     const body: unknown = await response.json().catch(() => null);
     const data = response.ok ? (body as { readonly data?: unknown } | null)?.data : null;
@@ -49,8 +49,8 @@ export function mergeModels(answers: readonly ModelsAnswer[]): { readonly status
     for (const model of answers.flatMap(({ models }) => models ?? [])) if (!data.has(model.id)) data.set(model.id, model);
     return { status: 200, body: { object: 'list', data: [...data.values()] } };
   }
-  const said = answers.find(({ status }) => status !== null);
-  if (said !== undefined) return { status: said.status!, body: said.body };
+  const firstResponse = answers.find(({ status }) => status !== null);
+  if (firstResponse !== undefined) return { status: firstResponse.status!, body: firstResponse.body };
   return { status: 503, body: { error: { message: 'skein models: no model server is available', type: 'server_error' } } };
 }
 

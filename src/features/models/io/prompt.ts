@@ -55,7 +55,7 @@ export interface Prompt {
 }
 
 /** Extracts the prompt from a request. Returns null if the body is not a JSON object. */
-export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffer): Prompt | null {
+export function parsePrompt(path: string, headers: IncomingHttpHeaders, body: Buffer): Prompt | null {
   const { kind, fields } = ROUTES.get(path)!;
   let request: Readonly<Record<string, unknown>>;
   let parts: string[];
@@ -68,7 +68,7 @@ export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffe
     return null; // also for JSON that is nested too deeply to serialize again
   }
   const { model, user, stream } = request;
-  const batch = batchSizeOf(fields, request);
+  const batch = batchSize(fields, request);
   const key = headers.authorization ?? headers['x-api-key'] ?? '';
   const [named, client] = [typeof user === 'string' ? user : '', unescape(String(headers['x-skein-client'] ?? ''))];
   return {
@@ -81,23 +81,23 @@ export function promptOf(path: string, headers: IncomingHttpHeaders, body: Buffe
     client: client || named,
     isStream: stream === true,
     isBatch: kind === 'reads' || batch > 0,
-    outputTokens: kind === 'generates' ? outputTokensOf(request, Math.max(1, batch)) : 0,
+    outputTokens: kind === 'generates' ? maxOutputTokens(request, Math.max(1, batch)) : 0,
   };
 }
 
 /** The credits in `x-skein-bid`: 0 without the header, null if it is not a number. */
-export function bidOf(headers: IncomingHttpHeaders): number | null {
+export function parseBid(headers: IncomingHttpHeaders): number | null {
   const text = String(headers['x-skein-bid'] ?? '0');
   return /^\d{1,15}(?:\.\d+)?$/.test(text) ? Number(text) : null;
 }
 
 /** The number of prompts in a batch request, otherwise 0. A list of token ids is a single prompt. */
-function batchSizeOf(fields: readonly string[], request: Readonly<Record<string, unknown>>): number {
+function batchSize(fields: readonly string[], request: Readonly<Record<string, unknown>>): number {
   const list = BATCH_FIELDS.map((field) => fields.includes(field) && request[field]).find(Array.isArray) ?? [];
   return list.some((each) => typeof each === 'number') ? 0 : list.length;
 }
 
-function outputTokensOf(request: Readonly<Record<string, unknown>>, prompts: number): number {
+function maxOutputTokens(request: Readonly<Record<string, unknown>>, prompts: number): number {
   const nested = request['sampling_params'];
   const settings: Readonly<Record<string, unknown>> = typeof nested === 'object' ? { ...request, ...nested } : request;
   const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;

@@ -1,6 +1,6 @@
 /** The routes and display names of model servers, from their base URLs. */
 
-export function routeOf(server: URL, path: string): URL {
+export function routeUrl(server: URL, path: string): URL {
   return new URL(server.origin + server.pathname.replace(/\/$/, '') + path);
 }
 

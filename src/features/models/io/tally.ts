@@ -29,7 +29,7 @@ export function emptyTally(): Tally {
 }
 
 /** Adds a response's token usage to the tally. `expected` is the share of the prompt that the router assumed to be cached. */
-export function count(tally: Tally, reader: UsageReader, expected: number): void {
+export function recordUsage(tally: Tally, reader: UsageReader, expected: number): void {
   const usage = reader.usage();
   if (usage === null) {
     tally.uncounted += 1;
@@ -43,18 +43,18 @@ export function count(tally: Tally, reader: UsageReader, expected: number): void
 export function* serverSamples(
   name: string,
   tally: Tally,
-  picture: inference.ServerPicture,
+  snapshot: inference.ServerSnapshot,
 ): Iterable<readonly [string, number]> {
   const labels = `server=${JSON.stringify(name)}`;
-  yield [`skein_inference_up{${labels}}`, picture.state === 'down' ? 0 : 1];
-  yield [`skein_inference_running{${labels}}`, picture.running];
+  yield [`skein_inference_up{${labels}}`, snapshot.state === 'down' ? 0 : 1];
+  yield [`skein_inference_running{${labels}}`, snapshot.running];
   for (const outcome of ['done', 'failed', 'gone', 'busy', 'left'] as const)
     yield [`skein_inference_requests_total{${labels},outcome="${outcome}"}`, tally[outcome]];
   yield [`skein_inference_prompt_tokens_total{${labels}}`, tally.promptTokens];
   yield [`skein_inference_cached_tokens_total{${labels}}`, tally.cachedTokens];
   yield [`skein_inference_expected_cached_tokens_total{${labels}}`, tally.expectedTokens];
   yield [`skein_inference_uncounted_answers_total{${labels}}`, tally.uncounted];
-  if (picture.kvBudget === undefined) return;
-  yield [`skein_inference_kv_budget_tokens{${labels}}`, picture.kvBudget];
-  yield [`skein_inference_kv_reserved_tokens{${labels}}`, picture.kvReserved ?? 0];
+  if (snapshot.kvBudget === undefined) return;
+  yield [`skein_inference_kv_budget_tokens{${labels}}`, snapshot.kvBudget];
+  yield [`skein_inference_kv_reserved_tokens{${labels}}`, snapshot.kvReserved ?? 0];
 }

@@ -1,6 +1,6 @@
 /** How many KV-cache tokens a request needs: by a server's own tokenizer where it offers one, else estimated from the size. */
 import type { Prompt } from './prompt.ts';
-import { routeOf } from './server-url.ts';
+import { routeUrl } from './server-url.ts';
 
 export interface TokenNeed {
   /** To reserve, for the prompt and the response. */
@@ -31,7 +31,7 @@ export class TokenCounter {
    */
   async count(prompt: Prompt, candidates: readonly number[], headers: Headers): Promise<TokenNeed> {
     if (prompt.kind === 'counts') return { tokens: 0, tokensMin: 0 };
-    const { text, media, ids } = contentOf(prompt.parts);
+    const { text, media, ids } = extractContent(prompt.parts);
     const server = candidates.find((i) => (this.#pausedUntil.get(i) ?? 0) <= performance.now());
     const counted = server === undefined ? null : await this.#tokenize(server, prompt.model, text, headers);
     const bytes = Buffer.byteLength(text);
@@ -49,7 +49,7 @@ export class TokenCounter {
     const body = JSON.stringify({ ...(model === '' ? {} : { model }), content: text, prompt: text });
     const send = async (): Promise<number | null> => {
       const signal = AbortSignal.timeout(TIMEOUT_MS);
-      const response = await fetch(routeOf(this.#servers[server]!, '/tokenize'), {
+      const response = await fetch(routeUrl(this.#servers[server]!, '/tokenize'), {
         method: 'POST',
         headers,
         body,
@@ -71,7 +71,7 @@ export class TokenCounter {
 }
 
 /** The text of the parts without JSON's escapes, and the numbers of media files and of token ids among them. */
-function contentOf(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
+function extractContent(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
   const texts: string[] = [];
   let [media, ids] = [0, 0];
   for (const part of parts) {

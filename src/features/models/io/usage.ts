@@ -14,21 +14,21 @@ export interface Usage {
 
 export class UsageReader {
   readonly #found = new Map<string, number>();
-  #before = '';
+  #tail = '';
 
   read(chunk: Buffer): void {
-    const text = this.#before + chunk.toString('latin1');
+    const text = this.#tail + chunk.toString('latin1');
     for (const [, name, count] of text.matchAll(COUNT)) this.#found.set(name!, Number(count));
-    this.#before = text.slice(-OVERLAP);
+    this.#tail = text.slice(-OVERLAP);
   }
 
   /** Returns null if the response reported no usage. Streams often need `stream_options: { include_usage: true }` for that. */
   usage(): Usage | null {
-    const apart = this.#found.get('cache_read_input_tokens'); // /v1/messages reports these separately from `input_tokens`
+    const cacheReads = this.#found.get('cache_read_input_tokens'); // /v1/messages reports these separately from `input_tokens`
     const prompt = this.#found.get('prompt_tokens') ?? this.#found.get('input_tokens');
     if (prompt === undefined) return null;
-    return apart === undefined
+    return cacheReads === undefined
       ? { prompt, cached: this.#found.get('cached_tokens') ?? null }
-      : { prompt: prompt + apart, cached: apart };
+      : { prompt: prompt + cacheReads, cached: cacheReads };
   }
 }

@@ -4,13 +4,13 @@ import { homedir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { credentialPaths } from './environment/credentials.ts';
-import { type Survey, survey } from './environment/survey.ts';
+import { type WorkingTreeSurvey, surveyWorkingTree } from './environment/survey.ts';
 import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { Exec } from '../../../runtime/embedded/index.ts';
-import { linkedOutside } from './environment/dependencies.ts';
+import { externalLinkTargets } from './environment/dependencies.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 
-export interface Surveyed extends Survey {
+export interface RepositorySurvey extends WorkingTreeSurvey {
   /** Directories outside the repository that its installed packages link to. */
   readonly outside: readonly string[];
 }
@@ -19,42 +19,42 @@ export interface Surveyed extends Survey {
  * Wraps `exec` so that sandboxed programs can read `also` and what the user can read, except for secrets and Skein's
  * `stateDirectories`.
  */
-export function seeing(exec: Exec, repository: string, also: readonly string[], homes: readonly string[] = []): Exec {
-  const surveyed = surveyor();
+export function withSandboxPaths(exec: Exec, repository: string, also: readonly string[], stateDirectories: readonly string[] = []): Exec {
+  const surveyed = cachedSurveyor();
   return async (argv, { sandbox, ...options }) => {
     if (sandbox === undefined) return exec(argv, options);
-    const view = viewOf(argv, options.env, sandbox, { repository, found: await surveyed(repository), also, homes, read: [] });
+    const view = sandboxVisibility(argv, options.env, sandbox, { repository, found: await surveyed(repository), also, homes: stateDirectories, read: [] });
     return exec(argv, { ...options, sandbox: { ...sandbox, ...view } });
   };
 }
 
 /** The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run programs from there. */
-export const OWN_CODE: readonly string[] = ownCode(dirname(fileURLToPath(import.meta.url)));
+export const SKEIN_CODE_PATHS: readonly string[] = skeinCodePaths(dirname(fileURLToPath(import.meta.url)));
 
-function ownCode(from: string): readonly string[] {
+function skeinCodePaths(from: string): readonly string[] {
   let top = from;
   while (!existsSync(join(top, 'package.json')) && dirname(top) !== top) top = dirname(top);
   return basename(dirname(top)) === 'node_modules' ? [top, dirname(top)] : [top];
 }
 
-export const VERSION: string = (JSON.parse(readFileSync(join(OWN_CODE[0]!, 'package.json'), 'utf8')) as { version: string })
+export const VERSION: string = (JSON.parse(readFileSync(join(SKEIN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string })
   .version;
 
 /**
  * Returns a function that scans each repository once and caches the result. It assumes that nothing is installed during a run.
  */
-export function surveyor(): (repository: string) => Promise<Surveyed> {
-  const known = new Map<string, Promise<Surveyed>>();
-  const look = async (repository: string): Promise<Surveyed> => ({
-    ...(await survey(repository)),
-    outside: await linkedOutside(repository),
+export function cachedSurveyor(): (repository: string) => Promise<RepositorySurvey> {
+  const known = new Map<string, Promise<RepositorySurvey>>();
+  const scan = async (repository: string): Promise<RepositorySurvey> => ({
+    ...(await surveyWorkingTree(repository)),
+    outside: await externalLinkTargets(repository),
   });
-  return (repository) => known.get(repository) ?? known.set(repository, look(repository)).get(repository)!;
+  return (repository) => known.get(repository) ?? known.set(repository, scan(repository)).get(repository)!;
 }
 
-interface Surroundings {
+interface SandboxPathInputs {
   readonly repository: string;
-  readonly found: Surveyed;
+  readonly found: RepositorySurvey;
   readonly also: readonly string[];
   /** State directories, which contain Skein's keys and stores. */
   readonly homes: readonly string[];
@@ -65,11 +65,11 @@ interface Surroundings {
 const real = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
 
 /** Returns the paths that the sandbox must expose and hide for one program. */
-export function viewOf(
+export function sandboxVisibility(
   argv: readonly string[],
   env: Readonly<Record<string, string>>,
   sandbox: Sandbox,
-  { repository, found, also, homes, read }: Surroundings,
+  { repository, found, also, homes, read }: SandboxPathInputs,
 ): { readable: string[]; hidden: string[] } {
   const roots = real([repository, homedir()]);
   const keys = real([...homes, join(repository, '.skein')]);
@@ -93,7 +93,7 @@ export function viewOf(
       ...tools,
       ...found.outside,
       ...listed,
-      ...namedIn(argv).filter((path) => !isSecret(path)),
+      ...pathsInShellCommand(argv).filter((path) => !isSecret(path)),
     ],
     hidden: [...(sandbox.hidden ?? []), ...secrets.filter((path) => !isGranted(path))],
   };
@@ -105,7 +105,7 @@ const PATHS_MAX = 16; // each path is a mount, and a longer list is probably dat
  * Returns the parent directories of the absolute paths in an `sh -c` command. For a path directly in / or /tmp, returns the path
  * itself.
  */
-function namedIn(argv: readonly string[]): string[] {
+function pathsInShellCommand(argv: readonly string[]): string[] {
   const line = /(?:^|\/)sh$/.test(argv[0] ?? '') && argv[1] === '-c' ? (argv[2] ?? '') : '';
   const paths = line.split(/[\s'"=;&|()<>]+/).filter((word) => word.startsWith('/'));
   return paths.slice(0, PATHS_MAX).map((path) => (['/', '/tmp'].includes(dirname(path)) ? path : dirname(path)));

@@ -10,8 +10,8 @@ import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/activity.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
-import { commitOf, readCommit, writeCommit } from './repository/commits.ts';
-import { failure, git, type GitIo, gitOk, type GitOptions, repositoryAt } from './repository/git.ts';
+import { buildCommit, readCommit, writeCommit } from './repository/commits.ts';
+import { gitFailure, git, type GitIo, gitOk, type GitOptions, repositoryAt } from './repository/git.ts';
 import { changeRef } from './repository/names.ts';
 import { keepRef } from './repository/refs.ts';
 import type { Masker } from '../../../runtime/embedded/secrets/masker.ts';
@@ -25,7 +25,7 @@ const FILE_BYTES_MAX = 256 * 1024 * 1024;
 /**
  * Wraps the activity that collects a change. The caller must give the returned activity an `io` whose blob store masks secrets.
  */
-export function refusingSecrets(take: Take, masker: Masker): Take {
+export function withSecretRejection(take: Take, masker: Masker): Take {
   return async (payload, io) => {
     const repository = await repositoryAt(io, payload.repository);
     const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
@@ -36,7 +36,7 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
     let violations: work.Violation[];
     let secretFiles: work.Violation[];
     try {
-      taken = await take(payload, { ...io, blobs: heldBack(held, io.blobs) });
+      taken = await take(payload, { ...io, blobs: bufferedBlobs(held, io.blobs) });
       secretFiles = taken?.violations.filter(({ rule }) => rule === 'secret') ?? [];
       violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, inside, payload, taken.commit, masker))];
       isClean = violations.length === 0;
@@ -52,7 +52,7 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}: withheld, it contains a secret\n`;
     const commit = await writeCommit(
       repository.objects,
-      commitOf({ tree, parent: payload.base, message, author: 'agent', time }),
+      buildCommit({ tree, parent: payload.base, message, author: 'agent', time }),
     );
     await keepRef(io, repository, ref, commit);
     // If screening flagged a whole file as secret, the masker does not know its contents, so the patch cannot be kept.
@@ -63,7 +63,7 @@ export function refusingSecrets(take: Take, masker: Masker): Take {
 }
 
 /** Returns a blob store that buffers new blobs in `held` instead of persisting them. */
-function heldBack(held: Map<string, Buffer>, blobs: Blobs): Blobs {
+function bufferedBlobs(held: Map<string, Buffer>, blobs: Blobs): Blobs {
   return {
     get: async (ref) => held.get(ref.sha256) ?? blobs.get(ref),
     put: (content) => {
@@ -118,7 +118,7 @@ async function addedSecrets(
       if (stored === null) found.push([]);
       else {
         // With a git filter the blob is a pointer or ciphertext, so search the plaintext too.
-        const plain = await (side === 'after' ? realContent(join(workspace, path)) : smudged(path, stored));
+        const plain = await (side === 'after' ? readWorkspaceFile(join(workspace, path)) : smudged(path, stored));
         const [inStored, inPlain] = [masker.find(stored), masker.find(plain)];
         if (side === 'after' && inPlain.length > inStored.length) filtered.add(path);
         found.push([...masker.find(Buffer.from(path)), ...(inPlain.length > inStored.length ? inPlain : inStored)]);
@@ -155,11 +155,11 @@ async function readBlobs(io: GitIo, inside: GitOptions, ids: readonly string[]):
   if (ids.length === 0) return contents;
   const args = ['cat-file', '--batch'];
   const done = await git(io, args, { ...inside, stdin: `${[...new Set(ids)].join('\n')}\n` });
-  if (done.code !== 0 || done.outputLimit) throw failure(args, inside, done);
+  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, inside, done);
   for (let at = 0; at < done.bytes.length;) {
     const start = done.bytes.indexOf('\n', at) + 1;
     const [id = '', , size] = done.bytes.toString('latin1', at, start - 1).split(' ');
-    if (size === undefined) throw failure(args, inside, { ...done, err: `the object ${id} is missing` });
+    if (size === undefined) throw gitFailure(args, inside, { ...done, err: `the object ${id} is missing` });
     contents.set(id, done.bytes.subarray(start, start + Number(size)));
     at = start + Number(size) + 1;
   }
@@ -167,7 +167,7 @@ async function readBlobs(io: GitIo, inside: GitOptions, ids: readonly string[]):
 }
 
 /** Reads a file in the workspace as the agent wrote it, before any git filter. */
-async function realContent(path: string): Promise<Buffer> {
+async function readWorkspaceFile(path: string): Promise<Buffer> {
   const file = await lstat(path).catch(() => null);
   return file?.isFile() === true && file.size <= FILE_BYTES_MAX ? readFile(path) : Buffer.alloc(0);
 }

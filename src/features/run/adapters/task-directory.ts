@@ -4,14 +4,14 @@ import { join, posix } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
 
-type Placed = { readonly directory?: string; readonly startedIn?: string };
+type TaskLocation = { readonly directory?: string; readonly startedIn?: string };
 
 /**
  * Returns the directory where the agent's process starts, relative to the workspace. Model and ACP agents start at the root,
  * because their file access is confined to the start directory. So does a reviewer, which reads a diff of the whole repository.
  */
 export function startDirectory({ agent, role, task }: work.AgentPayload): string {
-  const { directory = '' }: Placed & work.TaskSpec = task;
+  const { directory = '' }: TaskLocation & work.TaskSpec = task;
   return agent.kind === 'model' || agent.kind === 'acp' || role === 'reviewer' ? '' : directory;
 }
 
@@ -42,7 +42,7 @@ export function claimsFromStart(payload: work.AgentPayload): string[] {
 }
 
 /** Returns the prompt paragraphs that describe the task's directory. Returns none for a task at the repository root. */
-export function directoryText({ directory, startedIn }: Placed & work.TaskSpec): string[] {
+export function directoryText({ directory, startedIn }: TaskLocation & work.TaskSpec): string[] {
   const lists = 'File patterns and commands that are listed after this paragraph are relative to the top of the repository.';
   if (directory !== undefined)
     return [

@@ -4,7 +4,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
-import { checking, Type } from '../../../core/protocol/schema.ts';
+import { validatorLibrary, Type } from '../../../core/protocol/schema.ts';
 import { described } from '../../../core/protocol/described.ts';
 import { type Overrides, usage } from './overrides.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
@@ -51,9 +51,9 @@ const EXAMPLES: Readonly<Record<keyof Amounts, string>> = {
   minutes: '30',
 };
 /** Limits of the whole run that are set by their own flags instead of `--limit`. */
-const OF_RUN: Readonly<Record<string, string>> = { cost: '--max-cost 5', agents: '--max-agents 2', minutes: '--max-minutes 30' };
+const RUN_LIMIT_FLAGS: Readonly<Record<string, string>> = { cost: '--max-cost 5', agents: '--max-agents 2', minutes: '--max-minutes 30' };
 
-interface Written {
+interface FileLimits {
   readonly run?: Amounts | undefined;
   readonly each?: Amounts | undefined;
   readonly agents: Readonly<Record<string, Amounts | undefined>>;
@@ -62,64 +62,64 @@ interface Written {
 const LIMIT = /^([A-Za-z][\w.-]*)\.([a-z]+)=(.*)$/;
 
 /** Rejects a `--limit` for an agent that the run does not have, because it would have no effect. */
-export function limitsOfNobody(flags: Overrides, agents: readonly string[]): Outcome<null> {
+export function checkLimitTargets(flags: Overrides, agents: readonly string[]): Outcome<null> {
   for (const text of flags.all('limit')) {
-    const who = LIMIT.exec(text)![1]!;
+    const target = LIMIT.exec(text)![1]!;
     const known = ['run', 'each', ...agents];
-    if (!known.includes(who))
-      return usage(`--limit ${text}: this run has no agent named ${who}${hint(who, known)}`, `use one of ${known.join(', ')}`);
+    if (!known.includes(target))
+      return usage(`--limit ${text}: this run has no agent named ${target}${hint(target, known)}`, `use one of ${known.join(', ')}`);
   }
   return { ok: true, value: null };
 }
 
 /** Merges the limits of the flags and the file. A flag overrides the file for that one amount. */
-export function allowancesOf(flags: Overrides, file: Written): Outcome<Allowances> {
-  const said = new Map<string, Record<string, number | string>>();
-  const of = (who: string): Record<string, number | string> => {
-    const known = said.get(who) ?? {};
-    said.set(who, known);
+export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<Allowances> {
+  const limitsByTarget = new Map<string, Record<string, number | string>>();
+  const limitsFor = (target: string): Record<string, number | string> => {
+    const known = limitsByTarget.get(target) ?? {};
+    limitsByTarget.set(target, known);
     return known;
   };
-  Object.assign(of('run'), file.run);
-  Object.assign(of('each'), file.each);
-  for (const [name, limits] of Object.entries(file.agents)) Object.assign(of(name), limits);
+  Object.assign(limitsFor('run'), file.run);
+  Object.assign(limitsFor('each'), file.each);
+  for (const [name, limits] of Object.entries(file.agents)) Object.assign(limitsFor(name), limits);
   for (const text of flags.all('limit')) {
-    const [, who = '', what = '', written = ''] = LIMIT.exec(text) ?? [];
-    const { properties } = who === 'run' ? RunAmounts : who === 'each' ? EachAmounts : AgentAmounts;
-    if (!Object.hasOwn(properties, what)) {
+    const [, target = '', resource = '', written = ''] = LIMIT.exec(text) ?? [];
+    const { properties } = target === 'run' ? RunAmounts : target === 'each' ? EachAmounts : AgentAmounts;
+    if (!Object.hasOwn(properties, resource)) {
       const names = Object.keys(properties);
       const expected = `expected WHO.WHAT=N, where WHAT is one of ${names.join(', ')}`;
-      const next = (who === 'run' ? OF_RUN[what] : undefined) ?? '--limit each.memory=4G';
-      return usage(`--limit ${text}: unknown limit${hint(what, names)} (${expected})`, next);
+      const next = (target === 'run' ? RUN_LIMIT_FLAGS[resource] : undefined) ?? '--limit each.memory=4G';
+      return usage(`--limit ${text}: unknown limit${hint(resource, names)} (${expected})`, next);
     }
     const amount = /^\d+(\.\d+)?$/.test(written) ? Number(written) : written;
-    if (!checking().Check((properties as Readonly<Record<string, TSchema>>)[what]!, amount)) {
-      const example = `--limit ${who}.${what}=${EXAMPLES[what as keyof Amounts]}`;
-      return usage(`--limit ${text}: "${written}" is not a valid value for ${what}`, example);
+    if (!validatorLibrary().Check((properties as Readonly<Record<string, TSchema>>)[resource]!, amount)) {
+      const example = `--limit ${target}.${resource}=${EXAMPLES[resource as keyof Amounts]}`;
+      return usage(`--limit ${text}: "${written}" is not a valid value for ${resource}`, example);
     }
-    of(who)[what] = amount;
+    limitsFor(target)[resource] = amount;
   }
-  const allowance = (who: string): NonNullable<Allowances['each']> => {
-    const { agents: _agents, minutes: _minutes, cost, ...rest } = of(who);
-    const counts = Object.entries(rest).map(([what, amount]) => [what, counted(amount)]);
-    return { ...Object.fromEntries(counts), ...(cost === undefined ? {} : { cost: counted(cost, 1e6) }) };
+  const allowance = (target: string): NonNullable<Allowances['each']> => {
+    const { agents: _agents, minutes: _minutes, cost, ...rest } = limitsFor(target);
+    const counts = Object.entries(rest).map(([resource, amount]) => [resource, parseAmount(amount)]);
+    return { ...Object.fromEntries(counts), ...(cost === undefined ? {} : { cost: parseAmount(cost, 1e6) }) };
   };
-  const agents = [...said.keys()]
-    .filter((name) => name !== 'run' && name !== 'each' && Object.keys(of(name)).length > 0)
+  const agents = [...limitsByTarget.keys()]
+    .filter((name) => name !== 'run' && name !== 'each' && Object.keys(limitsFor(name)).length > 0)
     .map((name) => {
-      const { agents: places, minutes } = of(name);
+      const { agents: concurrency, minutes } = limitsFor(name);
       return {
         name,
         ...allowance(name),
-        ...(places === undefined ? {} : { atOnce: counted(places) }),
-        ...(minutes === undefined ? {} : { wallTime: counted(minutes, 60_000) }),
+        ...(concurrency === undefined ? {} : { atOnce: parseAmount(concurrency) }),
+        ...(minutes === undefined ? {} : { wallTime: parseAmount(minutes, 60_000) }),
       };
     });
   return { ok: true, value: { all: allowance('run'), each: allowance('each'), agents } };
 }
 
 /** Converts an amount such as `4G` to an integer. `unit` is the number of stored units per written one, such as 1e6 for USD. */
-function counted(amount: number | string, unit = 1): number {
+function parseAmount(amount: number | string, unit = 1): number {
   const text = String(amount);
   const scale = { k: 1e3, M: 1e6, G: 1e9 }[text.at(-1)!] ?? 1;
   return Math.round(Number.parseFloat(text) * scale * unit);

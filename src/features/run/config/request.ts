@@ -11,10 +11,10 @@ import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
 import { ROUTING_STRATEGIES } from '../../../core/protocol/routing-strategies.ts';
 import { type TaskReading, READINGS } from '../../../core/protocol/task-readings.ts';
-import { allowancesOf } from './limits.ts';
+import { resolveAllowances } from './limits.ts';
 import { type Overrides, usage } from './overrides.ts';
 import type { AgentEntry, AGENTS, SkeinFile } from './skein-file.ts';
-import { screeningOf } from './screening.ts';
+import { parseScreeningOptions } from './screening.ts';
 
 export interface Sourced<T> {
   readonly value: T;
@@ -53,14 +53,14 @@ const LIMIT = {
  * Resolves the limits from flags, environment and file. A limit that is not set stays null, and gets its default when the run is
  * prepared.
  */
-export function settingsOf(flags: Overrides, env: Env, file: SkeinFile): Outcome<Settings> {
+export function resolveSettings(flags: Overrides, env: Env, file: SkeinFile): Outcome<Settings> {
   const read = (limit: Limit, fromFile: number | undefined): Outcome<Sourced<number | null>> => {
     const variable = `SKEIN_${limit.flag.replaceAll('-', '_').toUpperCase()}`;
-    const places: [string, string | null | undefined, Origin][] = [
+    const sources: [string, string | null | undefined, Origin][] = [
       [`--${limit.flag}`, flags.text(limit.flag), 'flag'],
       [variable, env[variable] === '' ? undefined : env[variable], 'environment'],
     ];
-    for (const [where, text, from] of places) {
+    for (const [where, text, from] of sources) {
       if (text === null || text === undefined) continue;
       if (limit === LIMIT.wallTimeMs && text === 'none') return { ok: true, value: { value: NO_TIME_LIMIT_MS, from } };
       const number = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
@@ -86,8 +86,8 @@ export function settingsOf(flags: Overrides, env: Env, file: SkeinFile): Outcome
   if (!costMax.ok) return costMax;
   const costDayMax = read(LIMIT.costDayMax, limits['cost-day']);
   if (!costDayMax.ok) return costDayMax;
-  const ofAgents = Object.fromEntries(Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]));
-  const allowances = allowancesOf(flags, { run: limits.run, each: limits.each, agents: ofAgents });
+  const agentLimits = Object.fromEntries(Object.entries(file.agents ?? {}).map(([name, agent]) => [name, agent.limits]));
+  const allowances = resolveAllowances(flags, { run: limits.run, each: limits.each, agents: agentLimits });
   if (!allowances.ok) return allowances;
   const failOn = flags.text('fail-on') ?? env.SKEIN_FAIL_ON ?? file.policies?.['fail-on'] ?? '';
   if (!['', 'open'].includes(failOn)) return usage(`--fail-on accepts only "open", not "${failOn}"`, '--fail-on open');
@@ -109,7 +109,7 @@ function example(limit: Limit): string {
   return limit.flag.startsWith('max-cost') ? '2.50' : limit.flag === 'max-minutes' ? '10' : '4';
 }
 
-export function requestOf(
+export function buildRunRequest(
   cwd: string,
   flags: Overrides,
   env: Env,
@@ -122,11 +122,11 @@ export function requestOf(
   const agents: AgentChoice[] = [];
   const price = tokenPrice(flags.text('model-price'));
   if (!price.ok) return price;
-  const choiceOf = (spec: string): AgentChoice => ({
-    ...agentChoice(unused(nameOf(spec), agents), spec, defined.get(spec), env, price.value),
+  const toAgentChoice = (spec: string): AgentChoice => ({
+    ...agentChoice(uniqueAgentName(deriveAgentName(spec), agents), spec, defined.get(spec), env, price.value),
     ...(file.prices === undefined ? {} : { prices: file.prices }),
   });
-  for (const spec of asked.filter((text) => text !== '')) agents.push(choiceOf(spec));
+  for (const spec of asked.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
   const reviewer = flags.text('reviewer');
   const senior = flags.text('senior');
   const strategy = flags.text('routing') ?? file.routing;
@@ -138,11 +138,11 @@ export function requestOf(
       '--senior needs an agent to escalate to, and --agent one to escalate from',
       'for example --agent codex --senior claude',
     );
-  const allow = allowOf(flags, file);
+  const allow = parseAllowedKinds(flags, file);
   if (!allow.ok) return allow;
-  const screening = screeningOf(flags, file);
+  const screening = parseScreeningOptions(flags, file);
   if (!screening.ok) return screening;
-  const readAs = readingsOf(flags);
+  const readAs = parseReadAs(flags);
   if (!readAs.ok) return readAs;
   const directory = flags.text('directory');
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
@@ -162,7 +162,7 @@ export function requestOf(
       ...(directory === null ? {} : { directory }),
       agents,
       agentsDefined: [...defined.keys()].filter((name) => !asked.includes(name) && name !== senior),
-      checks: checksOf(flags.all('check'), file),
+      checks: configuredChecks(flags.all('check'), file),
       setup: file.setup ?? null,
       scopes: file.scopes ?? [],
       agentsMax: settings.agentsMax.value,
@@ -175,10 +175,10 @@ export function requestOf(
       machines: flags.all('on'),
       passEnv: [...new Set(passEnv)],
       ...(allow.value.length === 0 ? {} : { allow: allow.value }),
-      ...(reviewer === null ? {} : { reviewer: choiceOf(reviewer) }),
+      ...(reviewer === null ? {} : { reviewer: toAgentChoice(reviewer) }),
       ...(routing === undefined ? {} : { routing }),
-      ...(senior === null ? {} : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? choiceOf(senior) }),
-      ...accessOf(flags, file),
+      ...(senior === null ? {} : { senior: agents[asked.filter((text) => text !== '').indexOf(senior)] ?? toAgentChoice(senior) }),
+      ...sandboxAccess(flags, file),
       ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
       ...(file.questions === undefined ? {} : { questions: file.questions }),
@@ -191,28 +191,28 @@ export function requestOf(
   };
 }
 
-export function readingsOf(flags: Overrides): Outcome<readonly TaskReading[]> {
+export function parseReadAs(flags: Overrides): Outcome<readonly TaskReading[]> {
   const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
   const wrong = named.find((name) => !READINGS.some((reading) => reading === name));
   if (wrong !== undefined) return usage(`--read-as: "${wrong}" is not a reading`, `use one of ${READINGS.join(', ')}`);
   return { ok: true, value: READINGS.filter((reading) => named.includes(reading)) };
 }
 
-function allowOf(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
+function parseAllowedKinds(flags: Overrides, file: SkeinFile): Outcome<readonly ReviewKind[]> {
   const named = [...flags.all('allow').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.allow ?? [])];
   const wrong = named.find((name) => !REVIEW_KINDS.some((kind) => kind === name));
   if (wrong !== undefined) return usage(`--allow: "${wrong}" is not a kind of change`, `use one of ${REVIEW_KINDS.join(', ')}`);
   return { ok: true, value: REVIEW_KINDS.filter((kind) => named.includes(kind)) };
 }
 
-function accessOf(flags: Overrides, { sandbox = {} }: SkeinFile): Pick<RunRequest, 'access'> {
+function sandboxAccess(flags: Overrides, { sandbox = {} }: SkeinFile): Pick<RunRequest, 'access'> {
   const read = [...new Set([...flags.all('sandbox-read'), ...(sandbox.read ?? [])])];
   const files = [...new Set([...flags.all('sandbox-file'), ...(sandbox.files ?? [])])];
   const services = [...new Set([...flags.all('sandbox-service'), ...(sandbox.services ?? []).map(String)])];
   return read.length + files.length + services.length === 0 ? {} : { access: { read, files, services } };
 }
 
-function checksOf(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
+function configuredChecks(flags: readonly string[], file: SkeinFile): CheckChoice[] | null {
   const plain = { name: null, directory: '', kind: null, timeoutMs: null };
   if (flags.length > 0) return flags.map((command) => ({ ...plain, command, source: '--check' }));
   if (file.checks === undefined) return null;
@@ -244,16 +244,16 @@ function agentChoice(
   spec: string,
   entry: AgentEntry | undefined,
   env: Env,
-  flagPrice: Parameters<typeof modelOf>[2],
+  flagPrice: Parameters<typeof modelSettings>[2],
 ): AgentChoice {
   return {
     name,
-    spec: entry === undefined ? spec : programOf(entry),
+    spec: entry === undefined ? spec : agentSpecText(entry),
     args: entry !== undefined && 'args' in entry ? (entry.args ?? []) : [],
     passEnv: entry?.['pass-env'] ?? [],
     timeoutMs: entry?.minutes === undefined ? null : Math.round(entry.minutes * 60_000),
     attemptPrice: typeof entry?.price === 'number' ? micros(entry.price) : null,
-    model: modelOf(entry, env, flagPrice),
+    model: modelSettings(entry, env, flagPrice),
     scopes: entry?.scopes ?? [],
     ...(entry !== undefined && 'state' in entry && entry.state !== undefined ? { state: entry.state } : {}),
     ...(entry?.capabilities === undefined ? {} : { capabilities: entry.capabilities }),
@@ -261,13 +261,13 @@ function agentChoice(
   };
 }
 
-function programOf(entry: AgentEntry): string {
+function agentSpecText(entry: AgentEntry): string {
   if ('preset' in entry) return entry.preset;
   return 'model' in entry ? `model:${entry.model}` : `sh:${entry.command}`;
 }
 
 /** Returns a model agent's settings. Its `baseUrl` in the file overrides `SKEIN_MODEL_BASE_URL`, which applies to all agents. */
-function modelOf(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
+function modelSettings(entry: AgentEntry | undefined, env: Env, flagPrice: TokenPrice | null): NonNullable<AgentChoice['model']> {
   const own: Partial<Static<typeof AGENTS.model>> = entry !== undefined && 'model' in entry ? entry : {};
   const { price } = own;
   const declared = typeof price === 'object' ? inMicros(price) : null;
@@ -309,7 +309,7 @@ function tokenPrice(text: string | null): Outcome<TokenPrice | null> {
 }
 
 /** Appends a number to the name if another agent already has it. */
-function unused(name: string, agents: readonly AgentChoice[]): string {
+function uniqueAgentName(name: string, agents: readonly AgentChoice[]): string {
   const taken = (candidate: string): boolean => agents.some((agent) => agent.name === candidate);
   let candidate = name;
   for (let i = 2; taken(candidate); i++) candidate = `${name}-${i}`;
@@ -317,9 +317,9 @@ function unused(name: string, agents: readonly AgentChoice[]): string {
 }
 
 /** Derives an agent's name from its `--agent` value: the preset or model name, or the program of its command. */
-function nameOf(spec: string): string {
+function deriveAgentName(spec: string): string {
   if (spec.startsWith('recorded:')) return 'recorded';
-  if (spec.startsWith('model:')) return nameOf(`sh:${spec.slice('model:'.length)}`);
+  if (spec.startsWith('model:')) return deriveAgentName(`sh:${spec.slice('model:'.length)}`);
   const program =
     spec
       .replace(/^(?:sh|acp):/, '')

@@ -8,7 +8,7 @@ import { FLAG_KINDS } from '../../../core/protocol/review-kinds.ts';
 import { type Overrides, usage } from './overrides.ts';
 import type { SkeinFile } from './skein-file.ts';
 
-export function screeningOf(flags: Overrides, file: SkeinFile): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
+export function parseScreeningOptions(flags: Overrides, file: SkeinFile): Outcome<Pick<RunRequest, 'hold' | 'quarantine' | 'regenerate'>> {
   const named = [...flags.all('hold').flatMap((list) => list.split(',').map((kind) => kind.trim())), ...(file.hold ?? [])];
   const wrong = named.find((name) => !FLAG_KINDS.some((kind) => kind === name));
   if (wrong !== undefined) return usage(`--hold: "${wrong}" is not a flag`, `use one of ${FLAG_KINDS.join(', ')}`);
@@ -21,12 +21,12 @@ export function screeningOf(flags: Overrides, file: SkeinFile): Outcome<Pick<Run
     value: {
       ...(named.length === 0 ? {} : { hold: FLAG_KINDS.filter((kind) => named.includes(kind)) }),
       ...(quarantine === undefined ? {} : { quarantine }),
-      ...regenerateOf(file),
+      ...regenerateField(file),
     },
   };
 }
 
-function regenerateOf({ regenerate }: SkeinFile): Pick<RunRequest, 'regenerate'> {
+function regenerateField({ regenerate }: SkeinFile): Pick<RunRequest, 'regenerate'> {
   if (regenerate === undefined) return {};
   const { command, paths, minutes } = regenerate;
   return { regenerate: { command, paths, ...(minutes === undefined ? {} : { timeoutMs: Math.ceil(minutes * 60_000) }) } };

@@ -8,7 +8,7 @@ import type { Outcome, Problem } from '../../../platform/index.ts';
 import { HALT_SCOPES } from '../../../core/protocol/halt-order.ts';
 import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';
 import { ROUTING_STRATEGIES, type RoutingStrategy } from '../../../core/protocol/routing-strategies.ts';
-import { checking, Type } from '../../../core/protocol/schema.ts';
+import { validatorLibrary, Type } from '../../../core/protocol/schema.ts';
 import { described } from '../../../core/protocol/described.ts';
 import { AgentAmounts, EachAmounts, RunAmounts } from './limits.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
@@ -319,7 +319,7 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   } catch (error) {
     return refuse([`${name}: ${(error as Error).message}`]);
   }
-  const details = problemsOf(value).map(({ path, message }) => {
+  const details = findProblems(value).map(({ path, message }) => {
     const parent = document.getIn(path.slice(0, -1), true);
     const key = isMapNode(parent) ? parent.items.find((pair) => String(pair.key) === path.at(-1))?.key : null;
     const node = (key ?? document.getIn(path, true) ?? parent) as { range?: number[] } | null | undefined;
@@ -335,26 +335,26 @@ interface Finding {
 
 const KINDS = ['preset', 'command', 'model'] as const;
 
-function isMap(thing: unknown): thing is Record<string, unknown> {
-  return typeof thing === 'object' && thing !== null && !Array.isArray(thing);
+function isMap(candidate: unknown): candidate is Record<string, unknown> {
+  return typeof candidate === 'object' && candidate !== null && !Array.isArray(candidate);
 }
 
-function problemsOf(value: unknown): Finding[] {
+function findProblems(value: unknown): Finding[] {
   const found = new Map<string, Finding>();
   const add = (path: string[], message: string): void => {
     const key = path.join('/');
     if (!found.has(key)) found.set(key, { path, message });
   };
-  const wrong = (above: readonly string[], schema: object, error: SchemaError): void => {
+  const addSchemaError = (above: readonly string[], schema: object, error: SchemaError): void => {
     if (error.keyword === 'additionalProperties') return; // `keys` reports these, with a suggestion
     const steps = error.instancePath.split('/').slice(1);
     const path = [...above, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
     if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;
     add(path, `${path.join('.')} ${describeSchemaError(schema, error)}`);
   };
-  const keys = (thing: unknown, path: string[], known: readonly string[]): void => {
-    if (!isMap(thing)) return;
-    for (const key of Object.keys(thing))
+  const keys = (candidate: unknown, path: string[], known: readonly string[]): void => {
+    if (!isMap(candidate)) return;
+    for (const key of Object.keys(candidate))
       if (!known.includes(key)) add([...path, key], `unknown key "${key}"${hint(key, known)} (known: ${known.join(', ')})`);
   };
   if (!isMap(value))
@@ -399,7 +399,7 @@ function problemsOf(value: unknown): Finding[] {
         keys(agent.context, [...path, 'context'], Object.keys(AGENTS.model.properties.context.properties));
       }
       // Validate against this kind's own schema. The union would only report that the agent matches no kind.
-      for (const error of checking().Errors(schema, agent)[1]) wrong(path, schema, error);
+      for (const error of validatorLibrary().Errors(schema, agent)[1]) addSchemaError(path, schema, error);
     }
   }
   if (Array.isArray(value.checks))
@@ -407,12 +407,12 @@ function problemsOf(value: unknown): Finding[] {
       keys(check, ['checks', String(i)], Object.keys(CheckEntry.properties));
       // Validate a map against its own schema. The union would report that it must be a string.
       if (isMap(check))
-        for (const error of checking().Errors(CheckEntry, check)[1]) wrong(['checks', String(i)], CheckEntry, error);
+        for (const error of validatorLibrary().Errors(CheckEntry, check)[1]) addSchemaError(['checks', String(i)], CheckEntry, error);
     }
   // Skip agents that already have a problem. The union would add why each is not of the other two kinds.
-  const told = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
-  for (const error of checking().Errors(SkeinFile, value)[1])
-    if (!told.some((start) => error.instancePath.startsWith(start))) wrong([], SkeinFile, error);
+  const reportedAgents = [...found.values()].flatMap(({ path: [key, name] }) => (key === 'agents' ? [`/agents/${name}/`] : []));
+  for (const error of validatorLibrary().Errors(SkeinFile, value)[1])
+    if (!reportedAgents.some((start) => error.instancePath.startsWith(start))) addSchemaError([], SkeinFile, error);
   return [...found.values()].slice(0, 20);
 }
 

@@ -4,7 +4,7 @@
  * what has landed since.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { contextOf, modelOf } from '../adapters/agents/model/choice.ts';
+import { resolveContextSettings, parseModelArgv } from '../adapters/agents/model/choice.ts';
 import type { Briefing } from '../adapters/agents/needs.ts';
 import { changeLines } from '../adapters/agents/results-text.ts';
 import { direct } from '../../../runtime/embedded/index.ts';
@@ -13,21 +13,21 @@ import { describeChange } from './landed-changes.ts';
 import { repositoryMap } from './repository-map.ts';
 import { skillsText } from './skills-text.ts';
 
-const NOTHING: Briefing = { prefix: '', delta: '' };
+const EMPTY_BRIEFING: Briefing = { prefix: '', delta: '' };
 
 /** `mask` hides the secrets that the run passes to its programs. */
 export function briefings(mask: (text: string) => string): (payload: work.AgentPayload) => Promise<Briefing> {
   const prefixes = new Map<string, Promise<string>>();
   return async ({ agent, commits, repository }) => {
-    const model = modelOf(agent.argv);
-    if (commits === undefined || model === null) return NOTHING;
-    const { map, share } = contextOf(model);
+    const model = parseModelArgv(agent.argv);
+    if (commits === undefined || model === null) return EMPTY_BRIEFING;
+    const { map, share } = resolveContextSettings(model);
     const objects = await GitObjects.open({ exec: direct }, repository);
     // A remote worker may lack the run's base commit, if the branch was moved to a history without it.
     if (!share || !(await objects.hasCommit(commits.run)))
-      return { prefix: '', delta: mask(await overviewOf(objects, commits.attempt, map)) };
+      return { prefix: '', delta: mask(await repositoryOverview(objects, commits.attempt, map)) };
     const key = `${commits.run} ${map}`;
-    if (!prefixes.has(key)) prefixes.set(key, overviewOf(objects, commits.run, map));
+    if (!prefixes.has(key)) prefixes.set(key, repositoryOverview(objects, commits.run, map));
     const prefix = await prefixes.get(key)!.catch((error: unknown) => {
       prefixes.delete(key);
       throw error;
@@ -37,7 +37,7 @@ export function briefings(mask: (text: string) => string): (payload: work.AgentP
 }
 
 /** Returns the repository map and the skills of a commit. */
-export async function overviewOf(objects: GitObjects, commit: string, mapChars: number): Promise<string> {
+export async function repositoryOverview(objects: GitObjects, commit: string, mapChars: number): Promise<string> {
   const files = await objects.files(commit);
   const parts = [mapChars === 0 ? '' : await repositoryMap(objects, files, mapChars), await skillsText(objects, files)];
   return parts.filter((part) => part !== '').join('\n\n');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { declarationsOf } from './declarations.ts';
+import { findDeclarations } from './declarations.ts';
 
-const signatures = (path: string, text: string): string[] => declarationsOf(path, text).map(({ signature }) => signature);
+const signatures = (path: string, text: string): string[] => findDeclarations(path, text).map(({ signature }) => signature);
 
 it.each([
   [

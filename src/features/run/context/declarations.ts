@@ -77,7 +77,7 @@ export function hasDeclarations(path: string): boolean {
 }
 
 /** Returns the declarations in file order. */
-export function declarationsOf(path: string, text: string): Declaration[] {
+export function findDeclarations(path: string, text: string): Declaration[] {
   const language = LANGUAGES.find(({ files }) => files.test(path));
   if (language === undefined) return [];
   const isScript = language === LANGUAGES[0];

@@ -43,7 +43,7 @@ export class GitObjects {
     return listed.split('\0').flatMap((entry) => {
       const [, mode, id, path] = /^(\d+) \w+ (\w+)\t([^]+)$/.exec(entry) ?? [];
       if (path === undefined || CREDENTIALS.test(path) || /(?:^|\/)node_modules\//.test(path)) return [];
-      return [{ path, blob: blobOf(mode!, id!) }];
+      return [{ path, blob: regularFileBlob(mode!, id!) }];
     });
   }
 
@@ -58,7 +58,7 @@ export class GitObjects {
       if (letter === undefined) all.push([]);
       else {
         const status = letter === 'A' ? 'added' : letter === 'D' ? 'deleted' : 'modified';
-        all.at(-1)!.push({ path: fields[++i]!, status, before: blobOf(oldMode!, oldId!), after: blobOf(newMode!, newId!) });
+        all.at(-1)!.push({ path: fields[++i]!, status, before: regularFileBlob(oldMode!, oldId!), after: regularFileBlob(newMode!, newId!) });
       }
     }
     return all;
@@ -98,6 +98,6 @@ export function isCredentialFile(path: string): boolean {
   return CREDENTIALS.test(path);
 }
 
-function blobOf(mode: string, id: string): string | null {
+function regularFileBlob(mode: string, id: string): string | null {
   return mode.startsWith('100') ? id : null;
 }

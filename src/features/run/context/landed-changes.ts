@@ -5,7 +5,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import type { WorkTable } from '../activity-options.ts';
-import { declarationsOf, hasDeclarations } from './declarations.ts';
+import { findDeclarations, hasDeclarations } from './declarations.ts';
 import { type FileVersions, GitObjects } from './git-objects.ts';
 
 const SOURCES_MAX = 500; // further files are listed or counted without their signatures
@@ -16,7 +16,7 @@ const ENTRY_CHARS = 40; // the overhead of an entry's field names and status
 /**
  * Wraps the landing activity so that its result includes a summary of each landed commit, which the task's record then stores.
  */
-export function describingChanges(land: WorkTable['work.land']): WorkTable['work.land'] {
+export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['work.land'] {
   return async (payload, io) => {
     const result = await land(payload, io);
     const commits = result.commits ?? [];
@@ -53,9 +53,9 @@ export async function describeChange(
     status === 'modified' && (!hasDeclarations(path) || found.get(path)?.length === 0);
   const rank = (file: FileVersions): number => ((found.get(file.path)?.length ?? 0) > 0 ? 0 : isSame(file) ? 2 : 1);
   const ordered = all.filter((file) => !onlyOutline || !isSame(file)).toSorted((a, b) => rank(a) - rank(b));
-  const files = within(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
+  const files = takeWithinChars(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
   const listed = files.flatMap(({ path }) => found.get(path) ?? []);
-  const signatures = within(SIGNATURES_CHARS_MAX, listed, ({ path, signature }) => path.length + signature.length);
+  const signatures = takeWithinChars(SIGNATURES_CHARS_MAX, listed, ({ path, signature }) => path.length + signature.length);
   return {
     files: files.map(({ path, status }) => ({ path, status })),
     filesOmitted: ordered.length - files.length,
@@ -65,7 +65,7 @@ export async function describeChange(
 }
 
 function changedSignatures(path: string, before: string, after: string): work.ChangedSignature[] {
-  const [was, now] = [declarationsOf(path, before), declarationsOf(path, after)];
+  const [was, now] = [findDeclarations(path, before), findDeclarations(path, after)];
   const [old, current] = [new Set(was.map(({ signature }) => signature)), new Set(now.map(({ signature }) => signature))];
   const gone = was.filter(({ signature }) => !current.has(signature));
   const fresh = now.filter(({ signature }) => !old.has(signature));
@@ -80,7 +80,7 @@ function changedSignatures(path: string, before: string, after: string): work.Ch
   ];
 }
 
-function within<T>(chars: number, entries: readonly T[], sizeOf: (entry: T) => number): T[] {
+function takeWithinChars<T>(chars: number, entries: readonly T[], entryLength: (entry: T) => number): T[] {
   let used = 0;
-  return entries.filter((entry) => (used += sizeOf(entry) + ENTRY_CHARS) <= chars);
+  return entries.filter((entry) => (used += entryLength(entry) + ENTRY_CHARS) <= chars);
 }

@@ -4,11 +4,11 @@
  */
 import { existsSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { type Places, placesOf } from '../../../runtime/embedded/places.ts';
+import { type Places, repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
-import { viewOf } from '../projection.ts';
+import { viewFromRecords } from '../projection.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../types.ts';
-import { fateOf, noteUse, readPending, runsWithPending } from './pending-memories.ts';
+import { pendingMemoryAction, noteUse, readPending, runsWithPending } from './pending-memories.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
 /**
@@ -27,13 +27,13 @@ export async function learnPending(
   const failures: unknown[] = [];
   for (const pending of all) {
     const { path, kind, task, author, text } = pending;
-    const fate = fateOf(
+    const action = pendingMemoryAction(
       pending,
       tasks.find(({ spec }) => spec.id === task),
     );
-    if (fate === 'wait' || !existsSync(path)) continue;
+    if (action === 'wait' || !existsSync(path)) continue;
     try {
-      if (fate === 'learn') {
+      if (action === 'learn') {
         // Look for a duplicate first. The idempotency key expires after a day, and a crashed run may be reopened later than that.
         const same = await memory.recall({ text, scopes: ['universal'], archived: true }, author).catch(() => null);
         const id =
@@ -55,20 +55,20 @@ export async function learnPending(
  * because the next call retries.
  */
 export async function learnLeftovers(repository: string, except: string | null = null): Promise<void> {
-  const places = placesOf(repository);
+  const places = repositoryPlaces(repository);
   const memory = repositoryMemory(places.home);
   for (const run of runsWithPending(places))
-    if (run !== except && !existsSync(suppliedMark(places, run))) await learnPending(places, run, memory).catch(() => {});
+    if (run !== except && !existsSync(suppliedMemoryMarker(places, run))) await learnPending(places, run, memory).catch(() => {});
   await memory.close().catch(() => {});
 }
 
 /** Returns the stored view of a run, or null if it is live. A live run learns its own memories and shows them in its summary. */
 function endedView(places: Places, run: string): RunView | null {
   const { records, owner } = readStore(places.store(run));
-  return owner === null ? viewOf(records) : null;
+  return owner === null ? viewFromRecords(records) : null;
 }
 
 /** Returns the path of the marker file of a run that uses a caller-supplied memory instead of the repository's. */
-export function suppliedMark(places: Places, run: string): string {
+export function suppliedMemoryMarker(places: Places, run: string): string {
   return join(places.runDirectory(run), 'memory-supplied');
 }

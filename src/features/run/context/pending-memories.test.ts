@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { fateOf } from './pending-memories.ts';
+import { pendingMemoryAction } from './pending-memories.ts';
 
 /** An outcome with `+` is resumable. The proposal is that of the first attempt. */
 it.each([
@@ -19,5 +19,5 @@ it.each([
   const attempts = outcomes
     .split(' ')
     .map((one, i) => ({ fence: i + 1, outcome: one.replace('+', ''), resumable: one.endsWith('+') }));
-  expect(fateOf({ kind: 'proposal', fence: 1 }, { state, fence: attempts.length, attempts })).toBe(fate);
+  expect(pendingMemoryAction({ kind: 'proposal', fence: 1 }, { state, fence: attempts.length, attempts })).toBe(fate);
 });

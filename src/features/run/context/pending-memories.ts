@@ -51,16 +51,16 @@ export function runsWithPending({ home }: Places): string[] {
  * Decides whether to learn or drop a pending memory, or to wait. Only `wait` can change later, so any process may act on the
  * result if it read the task after the file.
  */
-export function fateOf({ kind, fence }: PendingMemory, task: work.TaskRecord | undefined): 'learn' | 'wait' | 'drop' {
+export function pendingMemoryAction({ kind, fence }: PendingMemory, task: work.TaskRecord | undefined): 'learn' | 'wait' | 'drop' {
   if (kind === 'objection') return 'learn';
   if (task === undefined || task.fence < fence) return 'wait';
-  const [own, ...later] = task.attempts.filter((attempt) => attempt.fence >= fence);
-  if (own?.fence !== fence) return 'drop';
+  const [proposingAttempt, ...later] = task.attempts.filter((attempt) => attempt.fence >= fence);
+  if (proposingAttempt?.fence !== fence) return 'drop';
   if (kind === 'rejection') {
-    if (own.violations.some(({ rule }) => rule === 'rejected-in-review')) return 'learn';
-    return own.outcome === 'held' ? 'wait' : 'drop';
+    if (proposingAttempt.violations.some(({ rule }) => rule === 'rejected-in-review')) return 'learn';
+    return proposingAttempt.outcome === 'held' ? 'wait' : 'drop';
   }
-  const last = [own, ...later].find((attempt) => !isContinued(attempt));
+  const last = [proposingAttempt, ...later].find((attempt) => !isContinued(attempt));
   if (last?.outcome === 'landed') return 'learn';
   return task.state !== 'failed' && ['running', 'candidate', 'held', 'asked'].includes(last?.outcome ?? 'running')
     ? 'wait'

@@ -6,7 +6,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { quotedPath } from '../adapters/agents/results-text.ts';
 import { isManifest, isTestFile } from '../core/index.ts';
-import { declarationsOf, hasDeclarations } from './declarations.ts';
+import { findDeclarations, hasDeclarations } from './declarations.ts';
 import type { GitObjects, TreeFile } from './git-objects.ts';
 
 export interface MappedFile {
@@ -22,7 +22,7 @@ const IMPORT =
   /^\s{0,8}(?:import|from|use|using|require|require_relative|mod|#include)\b.{0,300}|\b(?:from |require\()['"].{0,200}/gm;
 
 export async function repositoryMap(objects: GitObjects, files: readonly TreeFile[], chars: number): Promise<string> {
-  const ordered = files.toSorted((a, b) => tierOf(a.path) - tierOf(b.path) || depthOf(a.path) - depthOf(b.path));
+  const ordered = files.toSorted((a, b) => importanceTier(a.path) - importanceTier(b.path) || pathDepth(a.path) - pathDepth(b.path));
   const sources = ordered.filter(({ path, blob }) => blob !== null && hasDeclarations(path));
   const texts = await objects.texts(sources.slice(0, SOURCES_MAX).map(({ blob }) => blob!));
   const symbols = new Map<string, string[]>();
@@ -30,7 +30,7 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
   for (const { path, blob } of sources) {
     const text = texts.get(blob!);
     if (text === undefined) continue;
-    const names = new Set(declarationsOf(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])));
+    const names = new Set(findDeclarations(path, text).flatMap(({ name, isMember }) => (isMember ? [] : [name])));
     symbols.set(
       path,
       [...names].toSorted((a, b) => Number(CONSTANT.test(a)) - Number(CONSTANT.test(b))),
@@ -41,11 +41,11 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
     await nextTurn();
   }
   // Imports are counted by bare file name, so files with the same name split the count.
-  const namesakes = Map.groupBy(sources, ({ path }) => stemOf(path));
-  const usesOf = (stem: string): number => (imports.get(stem) ?? 0) / namesakes.get(stem)!.length;
+  const filesByName = Map.groupBy(sources, ({ path }) => importName(path));
+  const importCount = (stem: string): number => (imports.get(stem) ?? 0) / filesByName.get(stem)!.length;
   const ranked = ordered
-    .map(({ path }) => ({ path, symbols: symbols.get(path) ?? [], tier: tierOf(path) }))
-    .map((file) => ({ ...file, uses: file.symbols.length === 0 ? -1 : usesOf(stemOf(file.path)) }))
+    .map(({ path }) => ({ path, symbols: symbols.get(path) ?? [], tier: importanceTier(path) }))
+    .map((file) => ({ ...file, uses: file.symbols.length === 0 ? -1 : importCount(importName(file.path)) }))
     .toSorted((a, b) => a.tier - b.tier || b.uses - a.uses);
   return mapText(ranked, chars, sources.length - symbols.size);
 }
@@ -66,7 +66,7 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
     const shown = files.slice(0, named).map((file, i) => (i < described ? file : { ...file, symbols: [] }));
     return [`${HEADING}${note}`, ...directoryLines(shown), ...(named < all ? [outline] : [])].join('\n');
   };
-  const outline = outlineOf(files, chars / 5);
+  const outline = directoryOutline(files, chars / 5);
   if (all === 0) return '';
   // Prefer listing every file name to showing more symbols, as long as a third of the map remains for symbols.
   const mayFit = all <= chars / 3;
@@ -98,7 +98,7 @@ function directoryLines(files: readonly MappedFile[]): string[] {
 }
 
 /** Summarizes the number of files in each directory, as many levels deep as fit. */
-function outlineOf(files: readonly MappedFile[], chars: number): string {
+function directoryOutline(files: readonly MappedFile[], chars: number): string {
   let outline = '';
   for (let depth = 1; depth <= 3; depth++) {
     const groups = Map.groupBy(files, ({ path }) => path.split('/').slice(0, -1).slice(0, depth).join('/') || '.');
@@ -114,19 +114,19 @@ function outlineOf(files: readonly MappedFile[], chars: number): string {
  * Ranks a file by kind, most important first: top-level manifests and guides, source, tests and examples, other files, vendored
  * code.
  */
-function tierOf(path: string): number {
-  if (depthOf(path) === 1 && (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))) return 0;
+function importanceTier(path: string): number {
+  if (pathDepth(path) === 1 && (isManifest(path) || /^(?:readme|agents|contributing)\b/i.test(path))) return 0;
   if (/(?:^|\/)(?:vendor|third_party|dist)\//.test(path)) return 4;
   if (!hasDeclarations(path)) return 3;
   return isTestFile(path) || /^(?:bench\w*|examples?|samples?|docs?)\//.test(path) ? 2 : 1;
 }
 
-function depthOf(path: string): number {
+function pathDepth(path: string): number {
   return path.split('/').length;
 }
 
 /** Returns the name by which other files import this one. */
-function stemOf(path: string): string {
+function importName(path: string): string {
   const [name = '', directory = ''] = path.split('/').toReversed();
   const stem = name.split('.')[0]!;
   return /^(?:index|mod|lib|__init__)$/.test(stem) || name.endsWith('.go') ? directory : stem;

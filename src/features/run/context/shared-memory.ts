@@ -5,7 +5,7 @@
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import type { work } from '../../../core/contracts/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { ActivityFunction, ControlAnswer, ControlRequest, Places } from '../../../runtime/embedded/index.ts';
 import { taskText } from '../adapters/agents/command.ts';
 import { memoriesText, type MemoryNote } from '../adapters/agents/memory/access.ts';
@@ -13,16 +13,16 @@ import { PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from '../adapters/agents/memor
 import { clip } from '../core/record-size.ts';
 import { redactedNote } from '../skills/redaction.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../types.ts';
-import { objectionOf } from '../verification/reviewer.ts';
-import { learnLeftovers, learnPending, suppliedMark } from './learn-pending.ts';
+import { reviewerObjection } from '../verification/reviewer.ts';
+import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
 const PROPOSALS_MAX = 10; // per attempt
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 /** Limits for the memories in a prompt or a tool's answer: their number, the characters of each, and the characters in total. */
-const IN_PROMPT = { limit: 8, each: 1500, all: 6000 };
-const IN_ANSWER = { limit: 20, each: 16_384, all: 20_000 };
+const PROMPT_LIMITS = { limit: 8, each: 1500, all: 6000 };
+const ANSWER_LIMITS = { limit: 20, each: 16_384, all: 20_000 };
 
 type Reviewer = ActivityFunction<work.ReviewerPayload, work.ReviewerResult>;
 
@@ -39,7 +39,7 @@ export interface SharedMemoryOptions {
 
 export class SharedMemory {
   readonly #options: SharedMemoryOptions;
-  readonly #own: ReturnType<typeof repositoryMemory>;
+  readonly #repositoryMemory: ReturnType<typeof repositoryMemory>;
   readonly #isOff = process.env['SKEIN_AGENT_MEMORY'] === 'off';
   readonly #remembered = new Map<string, RememberedMemory>();
   readonly #notes = new Map<string, string>();
@@ -51,8 +51,8 @@ export class SharedMemory {
 
   constructor(options: SharedMemoryOptions) {
     this.#options = options;
-    this.#own = repositoryMemory(options.places.home);
-    if (options.supplied !== undefined) writeFileSync(suppliedMark(options.places, options.run), '');
+    this.#repositoryMemory = repositoryMemory(options.places.home);
+    if (options.supplied !== undefined) writeFileSync(suppliedMemoryMarker(options.places, options.run), '');
   }
 
   /**
@@ -71,10 +71,10 @@ export class SharedMemory {
       if (verb === 'propose')
         return await (this.#proposing = this.#proposing.catch(() => {}).then(() => this.#propose(payload, text)));
       const asked = checkedText('question', question, QUESTION_CHARS_MAX);
-      const found = await inTime(this.#recall(payload, asked, IN_ANSWER));
+      const found = await withTimeout(this.#recall(payload, asked, ANSWER_LIMITS));
       return { ok: true, found, text: memoriesText(found) || 'No memory matches.' };
     } catch (error) {
-      return { ok: false, detail: messageOf(error).toWellFormed() };
+      return { ok: false, detail: errorMessage(error).toWellFormed() };
     }
   }
 
@@ -91,7 +91,7 @@ export class SharedMemory {
   withObjections(review: Reviewer): Reviewer {
     return async (payload, io) => {
       const result = await review(payload, io);
-      const reason = objectionOf(result);
+      const reason = reviewerObjection(result);
       if (reason !== null) await this.#keepReason('objection', payload.task, payload.fence, payload.agent.name, reason);
       void this.learn();
       return result;
@@ -108,17 +108,17 @@ export class SharedMemory {
     const { places, run, view, supplied } = this.#options;
     // A fleet's run may be opened without the fleet's memory, as for a person's reply. Its memories then stay pending for the
     // fleet.
-    if (this.#isOff || (supplied === undefined && existsSync(suppliedMark(places, run)))) return;
+    if (this.#isOff || (supplied === undefined && existsSync(suppliedMemoryMarker(places, run)))) return;
     const onLearned = (one: RememberedMemory): void => void this.#remembered.set(`${one.task} ${one.id}`, one);
     const what = 'not stored yet, and tried again later';
-    const learning = this.#learning.then(() => learnPending(places, run, supplied ?? this.#own, view, onLearned));
+    const learning = this.#learning.then(() => learnPending(places, run, supplied ?? this.#repositoryMemory, view, onLearned));
     this.#learning = learning.catch(() => {});
     if ((await this.#tolerate(what, learning)) !== null) this.#notes.delete(what);
   }
 
   async close(): Promise<void> {
     await this.learn();
-    await inTime(Promise.allSettled([this.#leftovers, this.#own.close()])).catch(() => {});
+    await withTimeout(Promise.allSettled([this.#leftovers, this.#repositoryMemory.close()])).catch(() => {});
   }
 
   /** Returns the view with the memories that this session stored, and notes on any errors. */
@@ -138,12 +138,12 @@ export class SharedMemory {
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
     await Promise.all([this.learn(), (this.#leftovers ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
-    return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), IN_PROMPT);
+    return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), PROMPT_LIMITS);
   }
 
-  async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof IN_PROMPT): Promise<MemoryNote[]> {
+  async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof PROMPT_LIMITS): Promise<MemoryNote[]> {
     const { places, run, mask, supplied } = this.#options;
-    const { found, gaps } = await (supplied ?? this.#own).recall({ text, limit: bounds.limit }, pathOf('coding', agent.name));
+    const { found, gaps } = await (supplied ?? this.#repositoryMemory).recall({ text, limit: bounds.limit }, memoryIdentity('coding', agent.name));
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
     let left = bounds.all;
@@ -166,10 +166,10 @@ export class SharedMemory {
     if (role === 'reviewer') throw new Error('a reviewer cannot propose memories; the reason in its verdict is remembered');
     const text = checkedText('text', given, PROPOSAL_CHARS_MAX);
     if (redactedNote(text) !== text) throw new Error('the text looks as if it contains a secret: propose it without that value');
-    const own = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
-    if (!own.some((one) => one.text === text)) {
-      if (own.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
-      await addPending(places, run, { kind: 'proposal', task: task.id, fence, author: pathOf('coding', agent.name), text });
+    const pendingForAttempt = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
+    if (!pendingForAttempt.some((one) => one.text === text)) {
+      if (pendingForAttempt.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
+      await addPending(places, run, { kind: 'proposal', task: task.id, fence, author: memoryIdentity('coding', agent.name), text });
     }
     return { ok: true, text: 'Proposed. It is remembered if your change lands.' };
   }
@@ -186,14 +186,14 @@ export class SharedMemory {
     const text = redactedNote(
       mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${clip(task.title, 200)}": ${reason}`),
     );
-    const pending = { kind, task: task.id, fence, author: pathOf('reviewer', by), text: text.trim().toWellFormed() };
+    const pending = { kind, task: task.id, fence, author: memoryIdentity('reviewer', by), text: text.trim().toWellFormed() };
     await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));
   }
 
   /** Awaits an operation with a timeout. If it fails, records a note and returns null. */
   #tolerate<T>(consequence: string, operation: Promise<T>): Promise<T | null> {
-    return inTime(operation).catch((error: unknown) => {
-      this.#notes.set(consequence, `memory: ${consequence}: ${messageOf(error)}`);
+    return withTimeout(operation).catch((error: unknown) => {
+      this.#notes.set(consequence, `memory: ${consequence}: ${errorMessage(error)}`);
       return null;
     });
   }
@@ -203,7 +203,7 @@ export class SharedMemory {
  * Returns an agent's identity in the memory. The role prefix prevents an agent from taking the operator's name, and with it their
  * rights.
  */
-function pathOf(role: 'coding' | 'reviewer', name: string): string {
+function memoryIdentity(role: 'coding' | 'reviewer', name: string): string {
   return `${role}/${
     name
       .normalize('NFKD')
@@ -219,8 +219,8 @@ function checkedText(name: string, value: unknown, max: number): string {
   return text;
 }
 
-function inTime<T>(operation: Promise<T>): Promise<T> {
+function withTimeout<T>(operation: Promise<T>): Promise<T> {
   const { promise: late, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error(`the memory did not answer within ${PATIENCE_MS / 1000} s`)), PATIENCE_MS);
+  const timer = setTimeout(() => reject(new Error(`the memory did not answer within ${TIMEOUT_MS / 1000} s`)), TIMEOUT_MS);
   return Promise.race([operation, late]).finally(() => clearTimeout(timer));
 }

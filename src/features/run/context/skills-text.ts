@@ -23,7 +23,7 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
     const fits = text !== undefined && whole + text.length <= WHOLE_CHARS_MAX;
     const part = fits
       ? `Skill ${quotedPath(path)}:\n${text}`
-      : `Skill ${quotedPath(path)} (read the file when it applies): ${descriptionOf(text ?? '')}`;
+      : `Skill ${quotedPath(path)} (read the file when it applies): ${skillDescription(text ?? '')}`;
     if (fits) whole += text.length;
     if ((chars += part.length) > SKILLS_CHARS_MAX) break;
     parts.push(part);
@@ -33,7 +33,7 @@ export async function skillsText(objects: GitObjects, files: readonly TreeFile[]
 }
 
 /** Returns the `description` in the front matter, which may continue on indented lines. */
-function descriptionOf(text: string): string {
+function skillDescription(text: string): string {
   const value = /^description:[ \t]*[>|]?[-+]?(.*(?:\n[ \t]+.*)*)/m.exec(text)?.[1] ?? '';
   const line = value.replaceAll(/\s+/g, ' ').trim();
   return line.length <= DESCRIPTION_CHARS_MAX ? line : `${line.slice(0, DESCRIPTION_CHARS_MAX).toWellFormed()}…`;

@@ -17,7 +17,7 @@ const UNREACHABLE =
  * the agent's fault: a rate limit, a halt, a crash, a merge conflict, a check that could not run, a change that another task had
  * already made, or a person's edits.
  */
-export function verdictOf({
+export function attemptVerdict({
   outcome,
   violations,
   filesTotal,
@@ -35,7 +35,7 @@ export function verdictOf({
 
 /**
  * Whether the agent's program could not start, was killed, or could not reach its provider. The current run should switch to
- * another agent, so `verdictOf` counts an outage as a failure. It does not affect the agent's reputation in later runs.
+ * another agent, so `attemptVerdict` counts an outage as a failure. It does not affect the agent's reputation in later runs.
  */
 export function isOutage({ violations, failure }: work.AttemptRecord): boolean {
   return violations.length === 0 && (NOT_RUNNING.test(failure) || UNREACHABLE.test(failure));

@@ -8,7 +8,7 @@ import { mergeText } from './merges.ts';
 import { isQuestion } from './questions.ts';
 import { ATTEMPTS_MAX } from './record-size.ts';
 import { isBusy } from './records.ts';
-import { rivalsOf } from './rivals.ts';
+import { taskRivals } from './rivals.ts';
 
 /** The total length of the message texts that a task record keeps, and that its agent is sent. */
 const KEPT_CHARS_MAX = 32_000;
@@ -30,7 +30,7 @@ export function hasReply({ messages = [] }: work.TaskRecord, id: string): boolea
 }
 
 /** Returns why the task cannot accept this reply, or null if it can. `count` is the number of tasks in the run. */
-export function whyNoReply(
+export function replyRejectionReason(
   { spec: { agents, run } }: work.RunRecord,
   count: number,
   task: work.TaskRecord,
@@ -39,7 +39,7 @@ export function whyNoReply(
   const { spec, state, attempts, cancelledBy, messages = [] } = task;
   const name = `task ${spec.id}`;
   if (cancelledBy !== undefined) return `${name} was cancelled by ${cancelledBy}`;
-  if (spec.judge.length > 0 || rivalsOf(agents, spec).length > 0)
+  if (spec.judge.length > 0 || taskRivals(agents, spec).length > 0)
     return `${name} belongs to a goal or to competing agents, so it has no conversation`;
   if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
   if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
@@ -48,10 +48,10 @@ export function whyNoReply(
     return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
   if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX)
     return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
-  if (charsOf(unread(task)) + text.length > UNREAD_CHARS_MAX)
+  if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX)
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
-  const isMoving = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
-  return edit !== undefined && (isMoving || edit.step !== task.step)
+  const isInProgress = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
+  return edit !== undefined && (isInProgress || edit.step !== task.step)
     ? `${name} is being worked on, so it cannot take edits now`
     : null;
 }
@@ -59,13 +59,13 @@ export function whyNoReply(
 /**
  * Returns the replies that no attempt has received yet. A message gets a `fence` (attempt number) when an attempt receives it.
  */
-export function unread({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
+export function unreadReplies({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
   return messages.filter(({ fence, text }) => fence === undefined && text !== '');
 }
 
 /** Whether a person's reply or edits are waiting for the next attempt. */
-export function isAsked(task: work.TaskRecord): boolean {
-  return task.edit != null || unread(task).length > 0;
+export function hasPendingInput(task: work.TaskRecord): boolean {
+  return task.edit != null || unreadReplies(task).length > 0;
 }
 
 /** Appends a message, and empties the texts of the oldest ones so that the rest fit in `KEPT_CHARS_MAX`. */
@@ -113,6 +113,6 @@ export function conversationText(task: work.TaskRecord): string | null {
   ].join('\n\n');
 }
 
-function charsOf(messages: readonly work.TaskMessage[]): number {
+function totalChars(messages: readonly work.TaskMessage[]): number {
   return messages.reduce((sum, { text }) => sum + text.length, 0);
 }

@@ -13,7 +13,7 @@ export type Ending = Pick<work.RunRecord, 'reason' | 'detail'> & { readonly phas
  * remaining tasks are waiting for agents that are halted. A `draining` run starts no new attempts, and waits for the running
  * ones.
  */
-export function endingOf(
+export function runEnding(
   run: work.RunRecord,
   tasks: readonly work.TaskRecord[],
   probes: readonly work.ProbeRecord[],
@@ -30,14 +30,14 @@ export function endingOf(
   const done: Ending = { phase: 'finished', reason: 'done', detail };
   const probing = probes.some(({ state }) => state === 'waiting');
   const has = (wanted: work.TaskState): boolean => tasks.some(({ state }) => state === wanted);
-  const awaited = has('held') ? 'review' : has('needs-input') ? 'input' : null;
+  const awaitedAction = has('held') ? 'review' : has('needs-input') ? 'input' : null;
   if (run.phase === 'draining' && reason !== 'review') return { phase: 'stopped', reason, detail };
   if (run.phase === 'draining')
-    return !probing && tasks.every(({ state }) => isOver(state)) ? done : { phase: 'stopped', reason: awaited ?? reason, detail };
+    return !probing && tasks.every(({ state }) => isOver(state)) ? done : { phase: 'stopped', reason: awaitedAction ?? reason, detail };
   const open = tasks.filter(({ state }) => state === 'waiting' || state === 'ready');
   // `waiting` tasks wait for their dependencies, so the run is idle if no task is `ready`.
   const idle = open.every(({ state }) => state === 'waiting');
-  if (idle && awaited !== null) return { phase: 'stopped', reason: awaited, detail };
+  if (idle && awaitedAction !== null) return { phase: 'stopped', reason: awaitedAction, detail };
   if (idle && gatedTasks(run, open).size > 0)
     return { phase: 'finished', reason: 'baseline-failed', detail: describeUnusable(run) };
   if (open.length === 0) return probing ? null : done;

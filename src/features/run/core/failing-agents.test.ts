@@ -6,25 +6,25 @@ it('an agent that fails eight times in a row rests, is tried once more, and is g
   const calls: number[] = [];
   let now = 1_000;
   for (let task = 0; task < 100; task++) {
-    const answer = failing.ask('claude', now);
+    const answer = failing.admit('claude', now);
     if (answer === 'give up') break;
     if (answer !== null) {
       now = answer;
       continue;
     }
     calls.push(now);
-    failing.failed('claude', '401: log in first\nmore', now);
+    failing.recordFailure('claude', '401: log in first\nmore', now);
   }
   expect(calls).toHaveLength(9);
   expect(calls.at(-1)! - calls.at(-2)!).toBe(10_000);
-  expect(failing.words('claude')).toBe('agent claude failed 9 times in a row and changed nothing: 401: log in first');
+  expect(failing.describeFailures('claude')).toBe('agent claude failed 9 times in a row and changed nothing: 401: log in first');
 });
 
 it('one that works in between is never left alone', () => {
   const failing = new FailingAgents();
   for (let task = 0; task < 50; task++) {
-    expect(failing.ask('claude', task)).toBeNull();
-    if (task % 8 === 7) failing.worked('claude');
-    else failing.failed('claude', 'no', task);
+    expect(failing.admit('claude', task)).toBeNull();
+    if (task % 8 === 7) failing.recordSuccess('claude');
+    else failing.recordFailure('claude', 'no', task);
   }
 });

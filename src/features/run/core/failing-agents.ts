@@ -6,7 +6,7 @@
 import { type BreakerRules, CircuitBreaker } from '../../../core/structures/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 
-const RULES: BreakerRules = {
+const BREAKER_RULES: BreakerRules = {
   windowMs: 60_000,
   buckets: 6,
   failuresMax: null,
@@ -19,9 +19,9 @@ const RULES: BreakerRules = {
   probeMs: 24 * 60 * 60_000, // effectively unlimited, because an attempt has its own timeout
 };
 /** The run gives up on an agent once its breaker has opened this many times. */
-const RESTS_MAX = 2;
+const OPENINGS_MAX = 2;
 
-interface Known {
+interface AgentFailures {
   readonly breaker: CircuitBreaker;
   permit: number;
   failures: number;
@@ -32,43 +32,43 @@ interface Known {
 }
 
 export class FailingAgents {
-  readonly #known = new Map<string, Known>();
+  readonly #byAgent = new Map<string, AgentFailures>();
 
   /**
    * Call this just before starting an attempt. Returns null if it may start, the time at which to ask again, or `give up` if the
    * agent is not expected to recover.
    */
-  ask(agent: string, now: Millis): Millis | 'give up' | null {
-    const known = this.#known.get(agent);
-    if (known === undefined) return null;
-    if (known.rests >= RESTS_MAX) return 'give up';
-    const admitted = known.breaker.admit(now);
-    if (!admitted.ok) return now + Math.min(Math.max(1, admitted.retryAfterMs), RULES.openMsMax);
-    known.permit = admitted.permit;
+  admit(agent: string, now: Millis): Millis | 'give up' | null {
+    const state = this.#byAgent.get(agent);
+    if (state === undefined) return null;
+    if (state.rests >= OPENINGS_MAX) return 'give up';
+    const admitted = state.breaker.admit(now);
+    if (!admitted.ok) return now + Math.min(Math.max(1, admitted.retryAfterMs), BREAKER_RULES.openMsMax);
+    state.permit = admitted.permit;
     return null;
   }
 
-  worked(agent: string): void {
-    this.#known.delete(agent);
+  recordSuccess(agent: string): void {
+    this.#byAgent.delete(agent);
   }
 
-  failed(agent: string, said: string, now: Millis): void {
-    let known = this.#known.get(agent);
-    if (known === undefined) {
-      const breaker = new CircuitBreaker(RULES);
+  recordFailure(agent: string, message: string, now: Millis): void {
+    let state = this.#byAgent.get(agent);
+    if (state === undefined) {
+      const breaker = new CircuitBreaker(BREAKER_RULES);
       const admitted = breaker.admit(now);
-      known = { breaker, permit: admitted.ok ? admitted.permit : 0, failures: 0, rests: 0, said: '' };
-      this.#known.set(agent, known);
+      state = { breaker, permit: admitted.ok ? admitted.permit : 0, failures: 0, rests: 0, said: '' };
+      this.#byAgent.set(agent, state);
     }
-    known.failures += 1;
-    known.said = said.split('\n')[0]!.slice(0, 300);
-    const before = known.breaker.state(now);
-    if (known.breaker.report(known.permit, false, now) === 'open' && before !== 'open') known.rests += 1;
+    state.failures += 1;
+    state.said = message.split('\n')[0]!.slice(0, 300);
+    const before = state.breaker.state(now);
+    if (state.breaker.report(state.permit, false, now) === 'open' && before !== 'open') state.rests += 1;
   }
 
   /** Describes the failures of an agent, as the reason for stopping the run. */
-  words(agent: string): string {
-    const { failures, said } = this.#known.get(agent)!;
+  describeFailures(agent: string): string {
+    const { failures, said } = this.#byAgent.get(agent)!;
     return `agent ${agent} failed ${failures} times in a row and changed nothing: ${said}`;
   }
 }

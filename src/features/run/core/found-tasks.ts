@@ -19,28 +19,28 @@ const NOTES_CHARS = 16 * 1024;
  * Creates a repair task for each check that fails (is `red`) or times out on the base commit. Checks in which the same tests fail
  * share one task. `red` has the output lines of the failing checks.
  */
-export function redTasks(
+export function tasksForFailingChecks(
   baseline: Pick<work.BaselineResult, 'verdicts'>,
   red: NonNullable<work.BaselineResult['red']>,
 ): work.TaskSpec[] {
   const found: work.TaskSpec[] = [];
-  const isRed = ({ status }: work.VerdictSummary): boolean => status === 'red' || status === 'timed-out';
-  const told = new Set<string>();
-  for (const { check, status, cause, failed, findings } of baseline.verdicts.filter(isRed)) {
-    if (told.has(check)) continue;
+  const isFailing = ({ status }: work.VerdictSummary): boolean => status === 'red' || status === 'timed-out';
+  const covered = new Set<string>();
+  for (const { check, status, cause, failed, findings } of baseline.verdicts.filter(isFailing)) {
+    if (covered.has(check)) continue;
     const others = baseline.verdicts.filter(
-      (other) => other.check !== check && isRed(other) && failed > 0 && cause !== '' && other.cause === cause,
+      (other) => other.check !== check && isFailing(other) && failed > 0 && cause !== '' && other.cause === cause,
     );
-    for (const other of others) told.add(other.check);
+    for (const other of others) covered.add(other.check);
     const lines = red.find((one) => one.check === check)?.lines ?? [];
-    const counts = [count(failed, 'failing test'), count(findings, 'finding')].filter((part) => part !== '');
-    const how = [status === 'red' ? 'fails' : 'times out', ...counts, cause].filter((part) => part !== '');
-    const id = unused(`red-${slug(check)}`, (taken) => found.some((task) => task.id === taken));
+    const counts = [formatCount(failed, 'failing test'), formatCount(findings, 'finding')].filter((part) => part !== '');
+    const summary = [status === 'red' ? 'fails' : 'times out', ...counts, cause].filter((part) => part !== '');
+    const id = uniqueId(`red-${slug(check)}`, (taken) => found.some((task) => task.id === taken));
     const same = others.length === 0 ? '' : ` The same tests fail in ${others.map((other) => other.check).join(', ')}.`;
-    const text = `\`${check}\` ${how.join(', ')} on the base commit.${same} Repair the code, not the check.\n\n${lines.join('\n')}`;
+    const text = `\`${check}\` ${summary.join(', ')} on the base commit.${same} Repair the code, not the check.\n\n${lines.join('\n')}`;
     found.push({
       id,
-      title: `make \`${check}\` pass${same === '' ? '' : `; the same tests fail in ${count(others.length, 'more check')}`}`,
+      title: `make \`${check}\` pass${same === '' ? '' : `; the same tests fail in ${formatCount(others.length, 'more check')}`}`,
       text: text.trim().slice(0, TEXT_MAX),
       needs: [],
       claims: [],
@@ -59,9 +59,9 @@ export function redTasks(
 /**
  * Returns the names of the user's agents that no task names. They compete with a goal's own agents on the tasks that it finds.
  */
-export function guestsOf(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskSpec>): string[] {
-  const busy = new Set([...tasks].map((task) => task.agent));
-  return agents.filter(({ name, only }) => only === null && !busy.has(name)).map(({ name }) => name);
+export function unassignedAgents(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskSpec>): string[] {
+  const assigned = new Set([...tasks].map((task) => task.agent));
+  return agents.filter(({ name, only }) => only === null && !assigned.has(name)).map(({ name }) => name);
 }
 
 /**
@@ -69,7 +69,7 @@ export function guestsOf(agents: readonly work.AgentSpec[], tasks: Iterable<work
  * task, or exceeds a limit, is dropped with a message in `refused`. `guests` are extra agents that are added to each non-empty
  * list of `rivals` (competing agents).
  */
-export function admitted(
+export function admitFoundTasks(
   tasks: readonly work.TaskSpec[],
   goal: string,
   known: ReadonlySet<string>,
@@ -91,7 +91,7 @@ export function admitted(
       refused.push(`task ${task.id} needs ${task.needs[needs.indexOf(null)]}, which does not exist`);
       continue;
     }
-    const id = unused(task.id.slice(0, ID_MAX), (one) => taken.has(one));
+    const id = uniqueId(task.id.slice(0, ID_MAX), (one) => taken.has(one));
     names.set(task.id, id);
     taken.add(id);
     const rivals = task.rivals.length === 0 ? [] : [...task.rivals, ...guests].slice(0, RIVALS_MAX);
@@ -101,23 +101,23 @@ export function admitted(
 }
 
 /** Trims a probe's result to fit its record. Findings that do not fit are counted in `more`. */
-export function recordedResult(result: work.ProbeResult): Omit<work.ProbeResult, 'tasks'> {
-  const findings = within(result.findings, FINDINGS_CHARS);
+export function trimProbeResult(result: work.ProbeResult): Omit<work.ProbeResult, 'tasks'> {
+  const findings = takeWithinChars(result.findings, FINDINGS_CHARS);
   return {
     durationMs: result.durationMs,
     findings,
     more: result.more + result.findings.length - findings.length,
-    measures: within(result.measures, MEASURES_CHARS),
-    notes: within(result.notes, NOTES_CHARS),
+    measures: takeWithinChars(result.measures, MEASURES_CHARS),
+    notes: takeWithinChars(result.notes, NOTES_CHARS),
   };
 }
 
-function within<T>(items: readonly T[], chars: number): T[] {
+function takeWithinChars<T>(items: readonly T[], chars: number): T[] {
   let left = chars;
   return items.filter((item) => (left -= JSON.stringify(item).length) >= 0);
 }
 
-function unused(id: string, taken: (id: string) => boolean): string {
+function uniqueId(id: string, taken: (id: string) => boolean): string {
   if (!taken(id)) return id;
   let n = 2;
   while (taken(`${id}-${n}`)) n += 1;
@@ -129,6 +129,6 @@ function slug(name: string): string {
   return words.slice(0, SLUG_MAX).replace(/^-|-$/g, '') || 'check';
 }
 
-function count(n: number, what: string): string {
+function formatCount(n: number, what: string): string {
   return n === 0 ? '' : `${n} ${what}${n === 1 ? '' : 's'}`;
 }

@@ -28,15 +28,15 @@ export function mergeClaims(tasks: readonly work.TaskRecord[]): string[] {
   return own.some((claims) => claims.length === 0) ? [] : [...new Set(own.flat())];
 }
 
-/** Whether the next attempt is a git merge without an agent. `isAsked` is true if a person's reply or edits are waiting. */
-export function mergesAutomatically({ merge, attempts }: work.TaskRecord, isAsked: boolean): boolean {
+/** Whether the next attempt is a git merge without an agent. `hasPendingInput` is true if a person's reply or edits are waiting. */
+export function mergesAutomatically({ merge, attempts }: work.TaskRecord, hasPendingInput: boolean): boolean {
   if (merge?.prepared === undefined) return merge !== undefined;
   const last = attempts.at(-1);
-  return !isAsked && merge.prepared.conflictsTotal === 0 && last?.automatic === true && last.failure === '';
+  return !hasPendingInput && merge.prepared.conflictsTotal === 0 && last?.automatic === true && last.failure === '';
 }
 
 /** Filters the review reasons from a merge's check, dropping those that concern changes which have already landed. */
-export function ownReasons(
+export function mergeReviewReasons(
   tasks: Iterable<work.TaskRecord>,
   reasons: readonly work.ReviewReason[],
   altersChecks: boolean,
@@ -52,7 +52,7 @@ export function mergeText({ merge }: work.TaskRecord): string | null {
   if (merge?.prepared === undefined) return null;
   const { onto, conflicts, conflictsTotal } = merge.prepared;
   const more = conflictsTotal - conflicts.length;
-  const work =
+  const instructions =
     conflictsTotal === 0
       ? ['Git found no conflict. Correct what fails now that both are combined.']
       : [
@@ -64,7 +64,7 @@ export function mergeText({ merge }: work.TaskRecord): string | null {
         ];
   return [
     `The task itself is done, in commit ${onto}. Others have worked meanwhile, and their commit ${merge.commit} is now merged into your files.`,
-    ...work,
+    ...instructions,
     'Keep the intent of both sides, and change nothing else. Only edit files: do not run `git merge`, `git rebase` or `git reset`.',
   ].join('\n');
 }

@@ -2,11 +2,11 @@
  * Interprets the outcomes of a run's activities: what an agent is charged, whether a retry can help, and the message for the
  * user.
  */
-import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import { unreachable } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
-import { wordsOfOver } from '../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../core/budget/allowance.ts';
 import { clip } from './record-size.ts';
 
 /** The output formats of the agent programs that report their cost. */
@@ -30,24 +30,24 @@ export function interruptedSpending(
   const unpriced = (tokens ?? 0) > 0 && agent !== undefined && agent.attemptPrice === null && REPORTS_COST.includes(agent.usage);
   if ((metered?.cost ?? null) === null && unpriced && budget !== null)
     return { cost: budget, isEstimate: true, tokens, durationMs: 0 };
-  return { cost: metered?.cost ?? null, ...estimateIn([metered]), tokens, durationMs: 0 };
+  return { cost: metered?.cost ?? null, ...estimateFlag([metered]), tokens, durationMs: 0 };
 }
 
 /** Returns the charge for a finished agent. A request that the provider rejected before serving any token costs nothing. */
-export function spendingOf(result: work.AgentResult): Spending {
+export function agentSpending(result: work.AgentResult): Spending {
   return result.provider !== undefined && (result.tokens ?? 0) === 0 ? { ...result, cost: result.cost ?? 0 } : result;
 }
 
 /**
  * Whether a retry would have the same outcome, as it would after a policy denial, corrupt stored data or a non-retryable error.
  */
-export function isFinal(outcome: Outcome): boolean {
+export function isPermanentFailure(outcome: Outcome): boolean {
   if (outcome.status === 'refused') return outcome.refusal.reason === 'corrupt' || outcome.refusal.reason === 'denied';
   return outcome.status === 'failed' && !outcome.retryable;
 }
 
 /** Describes why an activity did not complete, or returns '' if it did. */
-export function wordsOf(outcome: Outcome): string {
+export function describeOutcome(outcome: Outcome): string {
   switch (outcome.status) {
     case 'done':
       return '';
@@ -59,7 +59,7 @@ export function wordsOf(outcome: Outcome): string {
 }
 
 /** Describes why an agent's process failed, or returns '' if it exited successfully. */
-export function wordsOfEnding(value: work.AgentResult, run: string): string {
+export function describeAgentFailure(value: work.AgentResult, run: string): string {
   switch (value.ended) {
     case 'exit':
       return value.exitCode === 0
@@ -70,7 +70,7 @@ export function wordsOfEnding(value: work.AgentResult, run: string): string {
     case 'output-limit':
       return 'the agent was stopped because it exceeded the output limit';
     case 'over-limit':
-      return wordsOfOver(value.over!, run);
+      return formatExceededLimit(value.over!, run);
     case 'loop':
       return 'the agent was stopped because it kept repeating the same steps';
     case 'signal':

@@ -6,17 +6,17 @@ import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { conversationText } from './conversation.ts';
 import { commitMessage } from './landing/commit-message.ts';
-import { guardsOf, tipInstallsOnline } from './landing/landing-queue.ts';
+import { guardChecks, tipInstallsOnline } from './landing/landing-queue.ts';
 import { mergeClaims } from './merges.ts';
-import { attemptOf, lastAttempt } from './records.ts';
+import { queuedAttempt, lastAttempt } from './records.ts';
 import { mayInstallOnline } from './landing/review.ts';
-import { dependenciesOf } from './results.ts';
-import { rivalsOf } from './rivals.ts';
+import { dependencyResults } from './results.ts';
+import { taskRivals } from './rivals.ts';
 
 export function baselinePayload(run: work.RunRecord, now: number): work.BaselinePayload {
   const { spec, tip, tipTree = spec.baseTree, deadline } = run;
   return {
-    ...checksOf(run),
+    ...checkFields(run),
     commit: tip,
     tree: tipTree,
     budget: Math.max(0, deadline - now),
@@ -26,7 +26,7 @@ export function baselinePayload(run: work.RunRecord, now: number): work.Baseline
 
 export function probePayload(run: work.RunRecord, probe: work.ProbeSpec, fence: number, budget: number): work.ProbePayload {
   const { base, baseTree } = run.spec;
-  return { ...checksOf(run), probe, fence, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
+  return { ...checkFields(run), probe, fence, commit: base, tree: baseTree, baseline: run.baseline!.blob, budget };
 }
 
 /** Builds the payload that prepares a workspace. `from` is the commit of an earlier attempt whose edits it should start with. */
@@ -39,11 +39,11 @@ export function workspacePayload(
   const { fence, base } = lastAttempt(task);
   const { setup, sandbox } = run.spec;
   const installOnline = mayInstallOnline(run, task.spec) || (from === null && tipInstallsOnline(tasks));
-  return { ...placeOf(run), task: task.spec.id, ...directoryOf(task), fence, base, from, setup, sandbox, installOnline };
+  return { ...runFields(run), task: task.spec.id, ...followsField(task), fence, base, from, setup, sandbox, installOnline };
 }
 
 /** Returns the field that makes a follow-up task reuse the workspace directory of the original task. */
-export function directoryOf({ follows }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
+export function followsField({ follows }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
   return follows === undefined ? {} : { follows };
 }
 
@@ -57,27 +57,27 @@ export function agentPayload(
   const attempt = lastAttempt(task);
   const agent = agents.find(({ name }) => name === attempt.agent);
   assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
-  const rivalled = rivalsOf(agents, task.spec).length > 0;
-  const before = task.attempts.at(-2);
+  const hasRivals = taskRivals(agents, task.spec).length > 0;
+  const previous = task.attempts.at(-2);
   // If the interrupted edits no longer apply to the branch, the agent's session describes files that are gone, so drop it.
-  const lost = before?.resumable === true && before.change !== null && !workspace.applied;
-  const session = lost ? null : task.session;
+  const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
+  const session = editsLost ? null : task.session;
   const conversation = conversationText(task);
   return {
-    ...placeOf(run),
+    ...runFields(run),
     task: task.spec,
     fence: attempt.fence,
     agent,
     workspace: workspace.path,
     failures: task.attempts
-      .filter((each) => each.failure !== '' && each !== attempt && (!rivalled || each.agent === attempt.agent))
+      .filter((each) => each.failure !== '' && each !== attempt && (!hasRivals || each.agent === attempt.agent))
       .map((each) => each.failure),
     session,
     budget: attempt.budget ?? null,
     sandbox,
-    continues: before?.resumable === true && (workspace.applied || session !== null),
+    continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(conversation === null ? {} : { conversation }),
-    ...(task.spec.needs.length === 0 ? {} : { dependencies: dependenciesOf(task.spec, tasks) }),
+    ...(task.spec.needs.length === 0 ? {} : { dependencies: dependencyResults(task.spec, tasks) }),
     ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
 }
@@ -88,7 +88,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
   const { merge } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
   return {
-    ...placeOf(run),
+    ...runFields(run),
     task: task.spec.id,
     fence,
     workspace: task.workspace!,
@@ -96,7 +96,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     spec: task.spec,
     ...(task.addedBy === undefined ? {} : { waivesNothing: true }),
     checks: run.spec.checks,
-    guards: guardsOf(earlier).map(({ command }) => command),
+    guards: guardChecks(earlier).map(({ command }) => command),
     ...(run.spec.regenerate === undefined ? {} : { derived: run.spec.regenerate.paths }),
     ...(merge?.prepared === undefined
       ? {}
@@ -113,7 +113,7 @@ export function vetPayload(run: work.RunRecord, task: work.TaskRecord, taken: wo
   const { blob, unstable, serial } = run.baseline!;
   const { fence, base, agent, baseline = blob } = lastAttempt(task);
   return {
-    ...checksOf(run),
+    ...checkFields(run),
     task: task.spec,
     fence,
     change: taken.commit,
@@ -134,7 +134,7 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
   const { fence, base, change, patch } = lastAttempt(task);
   const conversation = conversationText(task);
   return {
-    ...placeOf(run),
+    ...runFields(run),
     task: conversation === null ? task.spec : { ...task.spec, text: `${task.spec.text}\n\n${conversation}` },
     fence,
     agent: reviewer!,
@@ -150,16 +150,16 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
 /** Builds the payload that applies a queued change on top of the commit `onto`. */
 export function composePayload(run: work.RunRecord, task: work.TaskRecord, onto: string, now: number): work.ComposePayload {
   const { fence, change, base } = task.landing!;
-  const message = commitMessage({ run: run.spec, task: task.spec, attempt: attemptOf(task, task.landing!), merge: task.merge });
+  const message = commitMessage({ run: run.spec, task: task.spec, attempt: queuedAttempt(task, task.landing!), merge: task.merge });
   const merge = task.merge?.prepared === undefined ? {} : { merge: task.merge.commit, base: task.merge.prepared.onto };
-  return { ...placeOf(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000), ...merge };
+  return { ...runFields(run), task: task.spec.id, fence, change, base, onto, message, time: Math.floor(now / 1000), ...merge };
 }
 
-function placeOf({ spec: { run, repository } }: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {
+function runFields({ spec: { run, repository } }: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository'> {
   return { run, repository };
 }
 
-function checksOf(run: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository' | 'checks' | 'setup' | 'sandbox'> {
+function checkFields(run: work.RunRecord): Pick<work.RunSpec, 'run' | 'repository' | 'checks' | 'setup' | 'sandbox'> {
   const { checks, setup, sandbox } = run.spec;
-  return { ...placeOf(run), checks, setup, sandbox };
+  return { ...runFields(run), checks, setup, sandbox };
 }

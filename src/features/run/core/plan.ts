@@ -14,7 +14,7 @@
  */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
-import { buildDag, dagOfNeeds, bounds, heft } from '../../../core/structures/index.ts';
+import { buildDag, buildDependencyDag, bounds, heft } from '../../../core/structures/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { seniorFor } from './routing/eligibility.ts';
 
@@ -88,7 +88,7 @@ const DURATION_MAX = 30 * 86_400_000;
 export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): PlanResult {
   const { agents, checks, limits } = input;
   const problems: string[] = [];
-  const graph = dagOfNeeds(tasks);
+  const graph = buildDependencyDag(tasks);
   if (!graph.ok) {
     for (const problem of graph.problems) {
       if (problem.kind === 'cycle') problems.push(`tasks have a circular dependency: ${problem.path.join(' -> ')}`);
@@ -96,9 +96,9 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
       else problems.push(`the id ${problem.id} is used twice`);
     }
   }
-  const known = new Map(agents.map((agent) => [agent.name, agent]));
+  const agentsByName = new Map(agents.map((agent) => [agent.name, agent]));
   for (const task of tasks) {
-    if (task.agent !== null && !known.has(task.agent))
+    if (task.agent !== null && !agentsByName.has(task.agent))
       problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
     if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
       const names = checks.length === 0 ? 'it has none' : `it has: ${checks.map((check) => check.name).join(', ')}`;
@@ -107,9 +107,9 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   }
   if (!graph.ok || problems.length > 0) return { ok: false, problems };
 
-  const estimates = tasks.map((task) => estimateOf(task, input));
-  const commonGate = checks.reduce((sum, check) => sum + checkTime(check.name, input), 0);
-  const gates = tasks.map((task) => task.checks.reduce((sum, check) => sum + checkTime(check, input), commonGate));
+  const estimates = tasks.map((task) => estimateDuration(task, input));
+  const sharedCheckTime = checks.reduce((sum, check) => sum + checkTime(check.name, input), 0);
+  const checkTimes = tasks.map((task) => task.checks.reduce((sum, check) => sum + checkTime(check, input), sharedCheckTime));
   const agentSlots = Math.max(1, Math.min(limits.agentsMax, tasks.length, SLOTS_MAX));
   const gateSlots = Math.max(1, Math.min(limits.checksMax, tasks.length, SLOTS_MAX));
 
@@ -131,7 +131,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const cost = new Float64Array(2 * tasks.length * slots).fill(Infinity);
   for (let i = 0; i < tasks.length; i++) {
     cost.fill(estimates[i]!.ms, 2 * i * slots, 2 * i * slots + agentSlots);
-    cost.fill(gates[i]!, (2 * i + 1) * slots + agentSlots, (2 * i + 2) * slots);
+    cost.fill(checkTimes[i]!, (2 * i + 1) * slots + agentSlots, (2 * i + 2) * slots);
   }
   const problem = { dag: built.dag, processors: slots, cost };
   const schedule = heft(problem);
@@ -151,7 +151,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
       source: estimates[i]!.source,
     });
   }
-  const gateTotal = gates.reduce((total, ms) => total + ms, 0);
+  const gateTotal = checkTimes.reduce((total, ms) => total + ms, 0);
   const sequential = estimates.reduce((total, estimate) => total + estimate.ms, gateTotal);
   const makespan = schedule.makespan;
   const shape = {
@@ -162,25 +162,25 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
     criticalLength: limit.criticalLength,
     gateLength: Math.ceil(gateTotal / gateSlots),
   };
-  const swarm = sequential * 10 >= makespan * SWARM_TENTHS && tasks.length > 1 && agentSlots > 1;
+  const swarm = sequential * 10 >= makespan * SPEEDUP_TENTHS_MIN && tasks.length > 1 && agentSlots > 1;
   return {
     ok: true,
     order: rows.map((row) => row.id),
     ...shape,
     speedup: makespan === 0 ? 1 : sequential / makespan,
     swarm,
-    verdict: verdictOf(shape, tasks.length, agentSlots, swarm, limits),
+    verdict: formatRecommendation(shape, tasks.length, agentSlots, swarm, limits),
     attemptsMost: tasks.length * limits.attemptsMax + tasks.filter((task) => seniorFor(input, task) !== undefined).length,
-    costMost: costMost(tasks, known, input),
+    costMost: worstCaseCost(tasks, agentsByName, input),
     defaults: { attempt: ATTEMPT_DEFAULT, check: CHECK_DEFAULT },
-    hash: hashOf(tasks, input, rows),
+    hash: hashPlan(tasks, input, rows),
   };
 }
 
 /**
  * Hashes the plan. Tasks and rows are serialized as arrays, which is several times faster than sorting keys for canonical JSON.
  */
-function hashOf(
+function hashPlan(
   tasks: readonly work.TaskSpec[],
   { agents, checks, limits, routing }: PlanInput,
   rows: readonly PlanRow[],
@@ -199,35 +199,35 @@ function hashOf(
 }
 
 /** The speedup, in tenths, that parallel agents must reach. Below 1.3, merge conflicts cancel the gain. */
-const SWARM_TENTHS = 13;
+const SPEEDUP_TENTHS_MIN = 13;
 
-function estimateOf(task: work.TaskSpec, { agents, durations = {} }: PlanInput): { ms: number; source: PlanRow['source'] } {
+function estimateDuration(task: work.TaskSpec, { agents, durations = {} }: PlanInput): { ms: number; source: PlanRow['source'] } {
   if (task.estimate > 0) return { ms: task.estimate, source: 'given' };
   // A task that names no agent may go to any of them, so assume the slowest.
   const names = task.agent === null ? agents.map((agent) => agent.name) : [task.agent];
-  const byAgent = names.map((name) => measured(durations.agents, name) ?? 0).reduce((a, b) => Math.max(a, b), 0);
-  const ms = measured(durations.tasks, task.id) ?? (byAgent > 0 ? byAgent : null);
+  const byAgent = names.map((name) => measuredDuration(durations.agents, name) ?? 0).reduce((a, b) => Math.max(a, b), 0);
+  const ms = measuredDuration(durations.tasks, task.id) ?? (byAgent > 0 ? byAgent : null);
   return ms === null ? { ms: ATTEMPT_DEFAULT, source: 'default' } : { ms, source: 'measured' };
 }
 
 function checkTime(name: string, { durations = {} }: PlanInput): number {
-  return measured(durations.checks, name) ?? CHECK_DEFAULT;
+  return measuredDuration(durations.checks, name) ?? CHECK_DEFAULT;
 }
 
-function measured(table: Readonly<Record<string, number>> | undefined, name: string): number | null {
+function measuredDuration(table: Readonly<Record<string, number>> | undefined, name: string): number | null {
   const ms = table !== undefined && Object.hasOwn(table, name) ? Math.round(table[name]!) : Number.NaN;
   return ms >= 0 && ms <= DURATION_MAX ? ms : null;
 }
 
-function costMost(tasks: readonly work.TaskSpec[], agents: ReadonlyMap<string, work.AgentSpec>, input: PlanInput): number | null {
+function worstCaseCost(tasks: readonly work.TaskSpec[], agents: ReadonlyMap<string, work.AgentSpec>, input: PlanInput): number | null {
   const { limits } = input;
-  let dearest: number | null = 0;
+  let highestPrice: number | null = 0;
   for (const agent of agents.values()) {
-    dearest = dearest === null || agent.attemptPrice === null ? null : Math.max(dearest, agent.attemptPrice);
+    highestPrice = highestPrice === null || agent.attemptPrice === null ? null : Math.max(highestPrice, agent.attemptPrice);
   }
   let total: number | null = 0;
   for (const task of tasks) {
-    const price = task.agent === null ? dearest : agents.get(task.agent)!.attemptPrice;
+    const price = task.agent === null ? highestPrice : agents.get(task.agent)!.attemptPrice;
     const attempts = limits.attemptsMax + (seniorFor(input, task) === undefined ? 0 : 1);
     total = total === null || price === null ? null : total + price * attempts;
   }
@@ -236,7 +236,7 @@ function costMost(tasks: readonly work.TaskSpec[], agents: ReadonlyMap<string, w
   return limits.costMax === null ? most : Math.min(most, limits.costMax);
 }
 
-function verdictOf(
+function formatRecommendation(
   plan: Pick<Plan, 'makespan' | 'sequential' | 'criticalPath' | 'criticalLength' | 'gateLength'>,
   tasks: number,
   agentSlots: number,
@@ -244,22 +244,22 @@ function verdictOf(
   limits: work.Limits,
 ): string {
   if (tasks === 0) return 'Nothing to do: there is no open task.';
-  const late =
+  const overTimeNote =
     plan.makespan > limits.wallTime
       ? `; more than the ${formatDuration(limits.wallTime)} allowed, the rest is left for a resumed run`
       : '';
   const { makespan, sequential, criticalLength, gateLength } = plan;
-  if (tasks === 1) return `Sequential: one task, about ${formatDuration(makespan)} with its checks${late}.`;
+  if (tasks === 1) return `Sequential: one task, about ${formatDuration(makespan)} with its checks${overTimeNote}.`;
   if (swarm) {
     const tenths = Math.round((sequential * 10) / makespan);
     const times = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`;
-    return `Parallel: ${agentSlots} concurrent agents need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times faster${late}.`;
+    return `Parallel: ${agentSlots} concurrent agents need about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, ${times} times faster${overTimeNote}.`;
   }
   if (limits.agentsMax === 1)
-    return `Sequential: the limit is one agent at a time, about ${formatDuration(makespan)} for ${tasks} tasks${late}.`;
+    return `Sequential: the limit is one agent at a time, about ${formatDuration(makespan)} for ${tasks} tasks${overTimeNote}.`;
   const why =
     gateLength >= criticalLength
       ? `the checks of all changes alone take ${formatDuration(gateLength)}`
       : `${plan.criticalPath.length} of the ${tasks} tasks depend on each other and take ${formatDuration(criticalLength)} in sequence`;
-  return `Sequential: more agents would save little, about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, because ${why}${late}.`;
+  return `Sequential: more agents would save little, about ${formatDuration(makespan)} instead of ${formatDuration(sequential)}, because ${why}${overTimeNote}.`;
 }

@@ -4,7 +4,7 @@ import { RateLimits } from './rate-limits.ts';
 it('doubles the wait up to a minute, and gives up after ten waits in a row', () => {
   const limits = new RateLimits();
   const waits = [];
-  for (let now = 0, until = limits.refused('a', undefined, now); until !== null; until = limits.refused('a', undefined, now)) {
+  for (let now = 0, until = limits.recordRateLimit('a', undefined, now); until !== null; until = limits.recordRateLimit('a', undefined, now)) {
     waits.push((until - now) / 1000);
     now = until;
   }
@@ -13,13 +13,13 @@ it('doubles the wait up to a minute, and gives up after ten waits in a row', () 
 
 it('counts refusals of attempts that ran side by side as one, and starts again once the agent is served', () => {
   const limits = new RateLimits();
-  expect([limits.refused('a', undefined, 0), limits.refused('a', undefined, 100)]).toEqual([2000, 2100]);
+  expect([limits.recordRateLimit('a', undefined, 0), limits.recordRateLimit('a', undefined, 100)]).toEqual([2000, 2100]);
   expect([limits.isWaiting('a', 2099), limits.isWaiting('a', 2100), limits.isWaiting('b', 0)]).toEqual([true, false, false]);
-  limits.served('a', 3000);
-  expect(limits.refused('a', undefined, 3000)).toBe(5000);
+  limits.recordSuccess('a', 3000);
+  expect(limits.recordRateLimit('a', undefined, 3000)).toBe(5000);
 });
 
 it('waits as long as the provider asks, unless that is more than five minutes', () => {
   const limits = new RateLimits();
-  expect([limits.refused('a', 30_000, 0), limits.refused('b', 3_600_000, 0)]).toEqual([30_000, null]);
+  expect([limits.recordRateLimit('a', 30_000, 0), limits.recordRateLimit('b', 3_600_000, 0)]).toEqual([30_000, null]);
 });

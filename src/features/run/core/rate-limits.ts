@@ -15,7 +15,7 @@ export class RateLimits {
   readonly #agents = new Map<string, { readonly until: Millis; readonly waits: number }>();
 
   /** Records a rate-limited request. Returns the time at which the agent may retry, or null if waiting will not help. */
-  refused(agent: string, retryAfterMs: number | undefined, now: Millis): Millis | null {
+  recordRateLimit(agent: string, retryAfterMs: number | undefined, now: Millis): Millis | null {
     const before = this.#agents.get(agent) ?? { until: 0, waits: 0 };
     // Concurrent attempts hit the same limit, so they count as one wait.
     const waits = now < before.until ? before.waits : before.waits + 1;
@@ -27,7 +27,7 @@ export class RateLimits {
   }
 
   /** Records a successful request, which resets the backoff unless a wait is still in progress. */
-  served(agent: string, now: Millis): void {
+  recordSuccess(agent: string, now: Millis): void {
     if (!this.isWaiting(agent, now)) this.#agents.delete(agent);
   }
 

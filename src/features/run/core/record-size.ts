@@ -14,7 +14,7 @@ export function clip(text: string, max: number): string {
 }
 
 /** Drops details, the least useful first, until the record fits. The journal still has all of them. */
-export function fitted(task: work.TaskRecord): work.TaskRecord {
+export function fitTaskRecord(task: work.TaskRecord): work.TaskRecord {
   let record = task;
   for (const shorten of [withBriefHistory, withBriefFindings]) {
     if (JSON.stringify(record).length <= RECORD_CHARS_MAX) break;
@@ -42,7 +42,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
       ...rest,
       failure: clip(attempt.failure, 8192),
       files: [],
-      violations: brief(attempt.violations, 1, 80),
+      violations: shortenViolations(attempt.violations, 1, 80),
       vet: vet === null || vet.violations.length > 0 ? null : { ...vet, closed: [] },
       ...(approval === undefined ? {} : { approval: { by: approval.by, reasons: [] } }),
     };
@@ -57,13 +57,13 @@ function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
     attempts: attempts.map(({ verdicts: _verdicts, ...attempt }) => ({
       ...attempt,
       files: [],
-      violations: brief(attempt.violations, 5, 500),
+      violations: shortenViolations(attempt.violations, 5, 500),
     })),
-    landing: landing && { ...landing, violations: brief(landing.violations, 5, 500) },
+    landing: landing && { ...landing, violations: shortenViolations(landing.violations, 5, 500) },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({ ...verdict, cause: clip(verdict.cause, 80) })),
   };
 }
 
-function brief(violations: readonly work.Violation[], count: number, length: number): work.Violation[] {
+function shortenViolations(violations: readonly work.Violation[], count: number, length: number): work.Violation[] {
   return violations.slice(0, count).map(({ rule, detail }) => ({ rule, detail: clip(detail, length) }));
 }

@@ -40,14 +40,14 @@ export function isOver(state: work.TaskState): boolean {
 }
 
 /** Whether the agent's edits are still in its workspace, because the run stopped while they were being collected or vetted. */
-export function isTaken(task: work.TaskRecord): boolean {
+export function hasEditsInWorkspace(task: work.TaskRecord): boolean {
   return task.workspace !== null && (task.attempts.at(-1)?.outcome === 'running' || task.attempts.at(-1)?.resumable === true);
 }
 
 /**
  * Whether an empty change is a valid result. It is if a goal's judge scores the change, or several agents compete on the task.
  */
-export function mayHaveNothing(spec: work.TaskSpec): boolean {
+export function allowsEmptyChange(spec: work.TaskSpec): boolean {
   return spec.judge.length > 0 || spec.rivals.length > 0;
 }
 
@@ -55,7 +55,7 @@ export function onlyEmpty(violations: readonly work.Violation[]): boolean {
   return violations.every(({ rule }) => rule === 'empty-change');
 }
 
-export function count(counts: Map<string, number>, name: string): void {
+export function incrementCount(counts: Map<string, number>, name: string): void {
   counts.set(name, (counts.get(name) ?? 0) + 1);
 }
 
@@ -80,12 +80,12 @@ export function newRun(spec: work.RunRecord['spec'], now: number): work.RunRecor
 }
 
 export function newProbe(spec: work.ProbeSpec, order: number, sandbox: work.RunSpec['sandbox']): work.ProbeRecord {
-  const passed = spec.sandboxed && sandbox !== 'full';
+  const isSkipped = spec.sandboxed && sandbox !== 'full';
   return {
     spec,
     order,
-    state: passed ? 'passed-over' : 'waiting',
-    detail: passed ? `it runs modified copies of the code, which needs the full sandbox; the sandbox here is "${sandbox}"` : '',
+    state: isSkipped ? 'passed-over' : 'waiting',
+    detail: isSkipped ? `it runs modified copies of the code, which needs the full sandbox; the sandbox here is "${sandbox}"` : '',
     fence: 0,
     startedAt: null,
     endedAt: null,
@@ -138,9 +138,9 @@ export function newAttempt(
 }
 
 /** Creates the landing queue entry for a change. */
-export function newEntry(position: number, fence: number, change: string, base: string): work.LandingEntry {
-  const nothing = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
-  return { position, fence, stage: 'waiting', change, base, ...nothing };
+export function newLandingEntry(position: number, fence: number, change: string, base: string): work.LandingEntry {
+  const blank = { onto: '', commit: '', tree: '', violations: [], failure: '', conflicts: [] };
+  return { position, fence, stage: 'waiting', change, base, ...blank };
 }
 
 export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
@@ -150,7 +150,7 @@ export function lastAttempt(task: work.TaskRecord): work.AttemptRecord {
 }
 
 /** Returns the attempt whose change is in the landing queue. When agents compete, it need not be the task's last attempt. */
-export function attemptOf(task: work.TaskRecord, { fence }: work.LandingEntry): work.AttemptRecord {
+export function queuedAttempt(task: work.TaskRecord, { fence }: work.LandingEntry): work.AttemptRecord {
   const attempt = task.attempts.find((each) => each.fence === fence);
   assert(attempt, `task ${task.spec.id} has no attempt ${fence}`);
   return attempt;
@@ -161,7 +161,7 @@ export function withAttempt(task: work.TaskRecord, attempt: work.AttemptRecord):
 }
 
 /** Checks that ids are unique and that every task is listed after its dependencies. Returns the first problem, or null. */
-export function outOfOrder(tasks: readonly work.TaskSpec[]): string | null {
+export function taskOrderProblem(tasks: readonly work.TaskSpec[]): string | null {
   const seen = new Set<string>();
   for (const task of tasks) {
     if (seen.has(task.id)) return `the task id ${task.id} is used twice`;
@@ -172,6 +172,6 @@ export function outOfOrder(tasks: readonly work.TaskSpec[]): string | null {
   return null;
 }
 
-export function idOf({ id }: { readonly id: string }): string {
+export function getId({ id }: { readonly id: string }): string {
   return id;
 }

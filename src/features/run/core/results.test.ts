@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { work } from '../../../core/contracts/index.ts';
 import { newAttempt, newTask } from './records.ts';
-import { dependenciesOf, resultOf } from './results.ts';
+import { dependencyResults, landedTaskResult } from './results.ts';
 
 const spec = (id: string, needs: string[] = []): work.TaskSpec => ({
   ...work.WITHOUT_GOAL,
@@ -25,18 +25,18 @@ const landed = (id: string): work.TaskRecord => ({ ...newTask(spec(id), 0), stat
 
 it('lists the files of the landed attempt for a task that an earlier version landed, and nothing for a held one', () => {
   const attempts = [attempt('landed', 'good.js'), attempt('outscored', 'other.js')];
-  expect(resultOf({ ...landed('a'), attempts })).toMatchObject({
+  expect(landedTaskResult({ ...landed('a'), attempts })).toMatchObject({
     files: [{ path: 'good.js', status: 'modified' }],
     filesOmitted: 2,
   });
-  expect(resultOf({ ...landed('a'), state: 'held', attempts })).toBeNull();
+  expect(landedTaskResult({ ...landed('a'), state: 'held', attempts })).toBeNull();
 });
 
 it('bounds the results of 256 dependencies, and counts what it omits', () => {
   const files = Array.from({ length: 30 }, (_, i) => ({ path: `src/file-${i}.js`, status: 'added' as const }));
   const landedChange = { files, filesOmitted: 0, signatures: [], signaturesOmitted: 0 };
   const tasks = new Map(Array.from({ length: 256 }, (_, i) => [`t${i}`, { ...landed(`t${i}`), landedChange }]));
-  const { results, resultsOmitted } = dependenciesOf(spec('last', [...tasks.keys()]), tasks);
+  const { results, resultsOmitted } = dependencyResults(spec('last', [...tasks.keys()]), tasks);
   expect(JSON.stringify(results).length).toBeLessThan(50 * 1024);
   expect(results.length + resultsOmitted).toBe(256);
   expect([results[0], results.at(-1)]).toMatchObject([{ files }, { files: [], filesOmitted: 30 }]);

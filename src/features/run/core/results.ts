@@ -5,12 +5,12 @@
 import type { work } from '../../../core/contracts/index.ts';
 
 const CHECKS_MAX = 20;
-// Limits on the total size of the results in one payload, which is stored as a record. See `dependenciesOf`.
+// Limits on the total size of the results in one payload, which is stored as a record. See `dependencyResults`.
 const WHOLE_CHARS_MAX = 32 * 1024;
 const RESULTS_CHARS_MAX = 48 * 1024;
 
 /** Returns the task's result, or null if it has not landed. Failing checks are listed first. */
-export function resultOf(task: work.TaskRecord): work.TaskResult | null {
+export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null {
   const { spec, state, commit, verdicts, verifiedBy = [] } = task;
   if (state !== 'landed' || commit === null) return null;
   const checks = verdicts
@@ -33,8 +33,8 @@ export function resultOf(task: work.TaskRecord): work.TaskResult | null {
  * Returns the results of a task's dependencies. Beyond `WHOLE_CHARS_MAX` they lose their lists, and beyond `RESULTS_CHARS_MAX`
  * they are only counted.
  */
-export function dependenciesOf({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
-  const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (resultOf(tasks.get(id)!) ?? []) : []));
+export function dependencyResults({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
+  const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
   const results: work.TaskResult[] = [];
   let chars = 0;
   for (const whole of all) {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../core/contracts/index.ts';
-import { bestCandidate, followUp, nextTry, rivalsAgain, slim, vetOf } from './rivals.ts';
+import { bestCandidate, followUp, chooseNextAttempt, rivalsToRetry, compactAttempts, trimVetResult } from './rivals.ts';
 
 const agent = (name: string, only: string | null = null): work.AgentSpec => ({
   name,
@@ -85,11 +85,11 @@ const AGENTS = [agent('any'), agent('infer', 'types'), agent('recorder', 'types'
 
 describe('who tries a task', () => {
   it('an agent with tasks of its own does only what names it as a rival', () => {
-    expect(nextTry(AGENTS, task({}))?.agent).toBe('infer');
-    expect(nextTry(AGENTS, task({ rivals: [] }))?.agent).toBe('any');
-    expect(nextTry(AGENTS, task({ rivals: ['nobody'] }))?.agent).toBe('any');
-    expect(nextTry(AGENTS, task({ rivals: [], agent: 'infer' }))).toBeNull();
-    expect(nextTry(AGENTS.slice(1), task({ rivals: [] }))).toBeNull();
+    expect(chooseNextAttempt(AGENTS, task({}))?.agent).toBe('infer');
+    expect(chooseNextAttempt(AGENTS, task({ rivals: [] }))?.agent).toBe('any');
+    expect(chooseNextAttempt(AGENTS, task({ rivals: ['nobody'] }))?.agent).toBe('any');
+    expect(chooseNextAttempt(AGENTS, task({ rivals: [], agent: 'infer' }))).toBeNull();
+    expect(chooseNextAttempt(AGENTS.slice(1), task({ rivals: [] }))).toBeNull();
   });
 
   it('who was refused tries once more with its own change, who lost a race tries anew, who had nothing does not', () => {
@@ -98,11 +98,11 @@ describe('who tries a task', () => {
       attempt(2, 'infer', 'refused'),
       attempt(3, 'recorder', 'conflict'),
     ]);
-    const left = rivalsAgain(AGENTS, tried, 3, 5);
+    const left = rivalsToRetry(AGENTS, tried, 3, 5);
     expect(left).toEqual(['infer', 'recorder']);
-    expect(rivalsAgain(AGENTS, tried, 1, 5)).toEqual(['recorder']);
-    expect(rivalsAgain(AGENTS, { ...tried, conflicts: 5 }, 3, 5)).toEqual(['infer']);
-    const next = nextTry(AGENTS, { ...tried, round: { base: null, left, since: 0 } });
+    expect(rivalsToRetry(AGENTS, tried, 1, 5)).toEqual(['recorder']);
+    expect(rivalsToRetry(AGENTS, { ...tried, conflicts: 5 }, 3, 5)).toEqual(['infer']);
+    const next = chooseNextAttempt(AGENTS, { ...tried, round: { base: null, left, since: 0 } });
     expect([next?.agent, next?.tier, next?.again?.change]).toEqual(['infer', 2, 'change 2']);
   });
 });
@@ -137,8 +137,8 @@ it('a record of sixteen rivals that closed thousands of items and failed at leng
   const rivals = Array.from({ length: 16 }, (_, i) => `r${i}`);
   const spec = task({ rivals }).spec;
   const closed = Array.from({ length: 500 }, (_, i) => `lib/${'x'.repeat(180)}${i}`);
-  const attempts = rivals.map((name, i) => ({ ...attempt(i + 1, name, 'candidate'), vet: vetOf(spec, vet(closed)) }));
+  const attempts = rivals.map((name, i) => ({ ...attempt(i + 1, name, 'candidate'), vet: trimVetResult(spec, vet(closed)) }));
   const record = task({ rivals }, attempts);
   expect(record.attempts[0]!.vet!.closed.length + record.attempts[0]!.vet!.more).toBe(500);
-  expect(JSON.stringify({ ...record, attempts: slim(record) }).length).toBeLessThan(128 * 1024);
+  expect(JSON.stringify({ ...record, attempts: compactAttempts(record) }).length).toBeLessThan(128 * 1024);
 });

@@ -5,7 +5,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { TASKS_MAX } from './found-tasks.ts';
 import { isActive, isOver } from './records.ts';
-import { whyNobodyCan } from './routing/eligibility.ts';
+import { capabilityProblem } from './routing/eligibility.ts';
 
 /** The most added tasks that may be unfinished at one time. */
 export const ADDED_PENDING_MAX = 1000;
@@ -27,25 +27,25 @@ export function whyNotAdded(
     return `${name} has ${tasks.length} tasks; ${requests.length} more would exceed the limit of ${TASKS_MAX} for one run`;
   const known = new Map<string, work.TaskRecord | null>(tasks.map((task) => [task.spec.id, task]));
   // Compare ids without case, because they become git ref names and some file systems ignore case.
-  const taken = new Set(tasks.map(({ spec }) => spec.id.toLowerCase()));
+  const usedIds = new Set(tasks.map(({ spec }) => spec.id.toLowerCase()));
   for (const { task: id, needs, capabilities = [] } of requests) {
-    if (taken.has(id.toLowerCase())) return `${name} already has a task ${id}`;
+    if (usedIds.has(id.toLowerCase())) return `${name} already has a task ${id}`;
     for (const need of needs) {
       const needed = known.get(need);
       if (needed === undefined) return `${name} has no task ${need}`;
       if (needed !== null && (needed.state === 'failed' || needed.cancelledBy !== undefined))
-        return `${id} needs ${need}, which is ${fateOf(needed)}`;
+        return `${id} needs ${need}, which is ${describeTaskState(needed)}`;
     }
-    const unmatched = whyNobodyCan(run.spec.agents, { id, agent: null, capabilities });
+    const unmatched = capabilityProblem(run.spec.agents, { id, agent: null, capabilities });
     if (unmatched !== null) return unmatched;
     known.set(id, null);
-    taken.add(id.toLowerCase());
+    usedIds.add(id.toLowerCase());
   }
   return null;
 }
 
 /** Returns how many more tasks can be added now. */
-export function roomForAdded(tasks: readonly work.TaskRecord[]): number {
+export function addedTaskCapacity(tasks: readonly work.TaskRecord[]): number {
   return ADDED_PENDING_MAX - tasks.filter(({ addedBy, state }) => addedBy !== undefined && !isOver(state)).length;
 }
 
@@ -58,6 +58,6 @@ export function whyNotCancelled(run: work.RunRecord, { spec, state, cancelledBy 
 }
 
 /** Describes the state of a task that will not land, for the messages of the tasks that depend on it. */
-export function fateOf({ state, cancelledBy }: Pick<work.TaskRecord, 'state' | 'cancelledBy'>): string {
+export function describeTaskState({ state, cancelledBy }: Pick<work.TaskRecord, 'state' | 'cancelledBy'>): string {
   return cancelledBy === undefined ? state : 'cancelled';
 }

@@ -2,9 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { work } from '../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../core/kernel/index.ts';
-import type { Activity, Context, Effects, Outcome, RoomInput } from '../../../core/ports/index.ts';
+import type { Activity, Context, Effects, Outcome, ActorInput } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { WorkRoom } from './work-room.ts';
+import { WorkActor } from './work-room.ts';
 
 const USD = 1e6;
 const LIMITS: work.Limits = { agentsMax: 2, checksMax: 2, attemptsMax: 3, wallTime: 1e9, costMax: null };
@@ -46,7 +46,7 @@ class Run {
   readonly flights = new Map<string, Activity>();
   readonly cancelled: string[] = [];
   readonly ledger: unknown[] = [];
-  #room = new WorkRoom();
+  #actor = new WorkActor();
   readonly #out = {
     put: (table: string, key: string, value: never) => {
       expect(canonicalJson(value).length).toBeLessThanOrEqual(256 * 1024);
@@ -76,11 +76,11 @@ class Run {
   }
 
   get run(): work.RunRecord {
-    return this.#room.query({ kind: 'view' }).run!;
+    return this.#actor.query({ kind: 'view' }).run!;
   }
 
   task(id = 'a'): work.TaskRecord {
-    return this.#room.query({ kind: 'view' }).tasks.find(({ spec }) => spec.id === id)!;
+    return this.#actor.query({ kind: 'view' }).tasks.find(({ spec }) => spec.id === id)!;
   }
 
   payload(key: string): Record<string, unknown> {
@@ -88,7 +88,7 @@ class Run {
   }
 
   send({ type }: Contract, data: object): void {
-    this.#handle({ kind: 'message', envelope: { type, data } } as RoomInput);
+    this.#handle({ kind: 'message', envelope: { type, data } } as ActorInput);
   }
 
   pass(ms: number, key = 'again'): void {
@@ -97,15 +97,15 @@ class Run {
   }
 
   restart(): void {
-    this.#room = new WorkRoom();
-    this.#room.load(this.records.values(), this.now, this.#out);
+    this.#actor = new WorkActor();
+    this.#actor.load(this.records.values(), this.now, this.#out);
   }
 
   end(key: string, outcome: Outcome): void {
     expect([...this.flights.keys()]).toContain(key);
     const { fence } = this.flights.get(key)!;
     this.flights.delete(key);
-    this.#handle({ kind: 'activity', key, fence, outcome } as RoomInput);
+    this.#handle({ kind: 'activity', key, fence, outcome } as ActorInput);
   }
 
   done(key: string, value: unknown): void {
@@ -167,8 +167,8 @@ class Run {
     this.send(work.ResumeIntent, { limits: LIMITS, ...more });
   }
 
-  #handle(input: RoomInput): void {
-    this.#room.handle(input, { now: this.now } as Context, this.#out);
+  #handle(input: ActorInput): void {
+    this.#actor.handle(input, { now: this.now } as Context, this.#out);
   }
 }
 

@@ -13,9 +13,9 @@
 import type { Millis } from '../../../core/kernel/index.ts';
 import { assert, unreachable } from '../../../core/kernel/index.ts';
 import { system, work } from '../../../core/contracts/index.ts';
-import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
-import { endingOf } from './ending.ts';
+import { runEnding } from './ending.ts';
 import { clip } from './record-size.ts';
 import { isActive, isRemeasuring } from './records.ts';
 import { DETAIL_MAX } from './room/bounds.ts';
@@ -43,7 +43,7 @@ export interface WorkView {
   readonly probes: readonly work.ProbeRecord[];
 }
 
-export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
+export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
   readonly name: string = work.WORK_ROOM;
   readonly recordVersion: number = 1;
   readonly contracts: readonly Contract[] = [
@@ -91,7 +91,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
     return { run: this.#state.run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] };
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: Effects): void {
     this.#state.enter(context, out);
     switch (input.kind) {
       case 'message':
@@ -101,7 +101,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
         if (input.key === 'deadline') this.#stopping.stop('time', 'the time limit was reached', true);
         break;
       case 'activity':
-        this.#onOutcome(input.key, input.fence, this.#stopping.unlessHalted(input.key, input.outcome));
+        this.#onOutcome(input.key, input.fence, this.#stopping.cancelIfHalted(input.key, input.outcome));
         break;
       default:
         unreachable(input);
@@ -197,7 +197,7 @@ export class WorkRoom implements Room<RoomInput, WorkQuestion, WorkView> {
 
   #finishIfOver(): void {
     const run = this.#state.active;
-    const ending = endingOf(run, [...this.#state.tasks.values()], [...this.#state.probes.values()], (task) =>
+    const ending = runEnding(run, [...this.#state.tasks.values()], [...this.#state.probes.values()], (task) =>
       this.#scheduler.isHalted(task),
     );
     if (ending === null) return;

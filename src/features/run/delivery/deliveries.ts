@@ -4,13 +4,13 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
-import { placesOf } from '../../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
 import { git } from '../adapters/repository/git.ts';
-import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
+import { derivedCommitMatcher, RunHistory } from '../adapters/repository/landed.ts';
 import { taskSlug } from '../adapters/repository/names.ts';
 
-const HEAD_MS = 3000;
+const HEAD_CACHE_MS = 3000;
 const ENTRIES_PER_READ = 1000;
 const RUNS_KEPT = 500;
 const io = { exec: direct };
@@ -25,7 +25,7 @@ export interface Delivered {
 }
 
 /** The cached state of one run. `entries` is how many ledger entries have been read, and `pushed` the last pushed commit. */
-interface Known {
+interface CachedRun {
   entries: number;
   /** Pull request URLs by branch. */
   readonly urls: Map<string, string>;
@@ -35,7 +35,7 @@ interface Known {
 
 export class Deliveries {
   readonly #repository: string;
-  readonly #runs = new Map<string, Known>();
+  readonly #runs = new Map<string, CachedRun>();
   #head: { readonly until: number; readonly lines: Promise<string[]> } | null = null;
 
   constructor(repository: string) {
@@ -61,25 +61,25 @@ export class Deliveries {
     readonly landed: number;
   }): Promise<Delivered> {
     if (landed === 0) return { landing: null, pullRequests: [], pullRequestOf: () => null };
-    const known: Known = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
-    this.#runs.set(`${run} ${startedAt}`, known);
+    const cached: CachedRun = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
+    this.#runs.set(`${run} ${startedAt}`, cached);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
     // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
-    await this.#readLedger(run, known).catch(() => {});
+    await this.#readLedger(run, cached).catch(() => {});
     const [commit, branch = 'HEAD'] = await this.#readHead();
     const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;
-    const key = `${head} ${landed} ${known.pushed}`;
-    if (known.history?.key !== key) known.history = { key, found: this.#readHistory(run, head, known.pushed) };
-    const found = await known.history.found.catch(() => {
-      delete known.history;
+    const key = `${head} ${landed} ${cached.pushed}`;
+    if (cached.history?.key !== key) cached.history = { key, found: this.#readHistory(run, head, cached.pushed) };
+    const found = await cached.history.found.catch(() => {
+      delete cached.history;
       return { landed: new Set<string>(), pushed: new Set<string>() };
     });
     return {
       landing: found.landed.size === 0 ? null : { branch, tasks: found.landed },
-      pullRequests: [...known.urls.values()],
+      pullRequests: [...cached.urls.values()],
       pullRequestOf: (task, follows) =>
-        known.urls.get(`skein/${run}-${taskSlug(follows ?? task)}`) ??
-        (found.pushed.has(task) ? known.urls.get(`skein/${run}`) : null) ??
+        cached.urls.get(`skein/${run}-${taskSlug(follows ?? task)}`) ??
+        (found.pushed.has(task) ? cached.urls.get(`skein/${run}`) : null) ??
         null,
     };
   }
@@ -88,36 +88,36 @@ export class Deliveries {
     if (this.#head === null || this.#head.until < performance.now()) {
       const result = git(io, ['rev-parse', 'HEAD', '--abbrev-ref', 'HEAD'], { cwd: this.#repository });
       this.#head = {
-        until: performance.now() + HEAD_MS,
+        until: performance.now() + HEAD_CACHE_MS,
         lines: result.then(({ code, out }) => (code === 0 ? out.split('\n') : [])),
       };
     }
     return this.#head.lines;
   }
 
-  async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<Known['history']>['found'] {
+  async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<CachedRun['history']>['found'] {
     const history = await RunHistory.read(io, this.#repository, run);
     const { landings = [] } = history ?? {};
-    const isHere = madeFrom(history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head));
+    const isOnBranch = derivedCommitMatcher(history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head));
     const last = landings.findIndex(({ commit }) => commit === pushed);
     return {
-      landed: new Set(landings.filter(isHere).map(({ task }) => task)),
+      landed: new Set(landings.filter(isOnBranch).map(({ task }) => task)),
       pushed: new Set(landings.slice(0, last === -1 ? undefined : last + 1).map(({ task }) => task)),
     };
   }
 
-  async #readLedger(run: string, known: Known): Promise<void> {
+  async #readLedger(run: string, cached: CachedRun): Promise<void> {
     for (;;) {
-      const { length, entries } = readEntryRange(placesOf(this.#repository).store(run), known.entries, ENTRIES_PER_READ);
+      const { length, entries } = readEntryRange(repositoryPlaces(this.#repository).store(run), cached.entries, ENTRIES_PER_READ);
       for (const { body } of entries) {
         const text = Buffer.from(body ?? []).toString();
         if (!text.includes('"sent":')) continue;
         const { sent, branch, url, commit } = JSON.parse(text) as Record<'sent' | 'branch' | 'url' | 'commit', string>;
-        if (sent === 'pull-request') known.urls.set(branch, url);
-        if (sent === 'push' && branch === `skein/${run}`) known.pushed = commit;
+        if (sent === 'pull-request') cached.urls.set(branch, url);
+        if (sent === 'push' && branch === `skein/${run}`) cached.pushed = commit;
       }
-      known.entries = Math.min(length, known.entries + ENTRIES_PER_READ);
-      if (known.entries === length) return;
+      cached.entries = Math.min(length, cached.entries + ENTRIES_PER_READ);
+      if (cached.entries === length) return;
       await nextTurn();
     }
   }

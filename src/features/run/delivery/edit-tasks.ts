@@ -7,13 +7,13 @@ import { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { REQUEST_BYTES_MAX } from '../../../runtime/embedded/control/server.ts';
-import { ADDED_PENDING_MAX, roomForAdded, whyNotAdded, whyNotCancelled } from '../core/task-edits.ts';
+import { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../core/task-edits.ts';
 import { taskFromFields } from '../core/task-list/task-file.ts';
-import { inOrderOfNeeds } from '../core/task-order.ts';
+import { sortByDependencies } from '../core/task-order.ts';
 import { readTasks } from '../read-tasks.ts';
 import type { AddedTasks, AddTaskOptions, NewTask, RunView, TaskEditOptions } from '../types.ts';
 import type { ReviewSite } from './review-run.ts';
-import { personOf, sendSigned, type SignedVerb, wellFormed } from './signed-commands.ts';
+import { resolvePersonName, sendSigned, type SignedCommand, wellFormed } from './signed-commands.ts';
 
 const TASK_BYTES_MAX = REQUEST_BYTES_MAX - 1024; // leaves space for the rest of the request
 const POLL_MS = 200;
@@ -28,7 +28,7 @@ type Site = Omit<ReviewSite, 'open'>;
 type Edited = Promise<Outcome<work.TaskRecord>>;
 
 export async function addTask(site: Site, run: string, task: NewTask, options: AddTaskOptions): Edited {
-  const by = await personOf(site.repository, options.by);
+  const by = await resolvePersonName(site.repository, options.by);
   const { title, text, needs, files: claims, capabilities } = task;
   for (;;) {
     const before = await site.read();
@@ -45,7 +45,7 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     }
     const spec = parsed.tasks[0]!;
     // Keep the given id, which the parser would rename if it is taken.
-    const request = requestOf(run, by, { ...spec, id: task.id || spec.id });
+    const request = toAddTaskRequest(run, by, { ...spec, id: task.id || spec.id });
     const tooLarge = whyTooLarge(request);
     if (tooLarge !== null) return refuse('usage', `the task ${tooLarge}`, [], 'shorten it, or point to a file');
     if (ids.includes(request.task))
@@ -53,9 +53,9 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const added = await enqueue(site, [request], options);
     if (added.ok) return { ok: true, value: added.value[0]! };
     const after = await site.read();
-    const holder = after.ok ? after.value.view.tasks.find((one) => one.spec.id === request.task) : undefined;
-    if (isRecordOf(request, holder)) return { ok: true, value: holder! };
-    if (task.id || holder === undefined) return added;
+    const existing = after.ok ? after.value.view.tasks.find((one) => one.spec.id === request.task) : undefined;
+    if (matchesRequest(request, existing)) return { ok: true, value: existing! };
+    if (task.id || existing === undefined) return added;
     // Another caller took the derived id in the meantime, so loop to derive a new one.
   }
 }
@@ -68,9 +68,9 @@ export async function addTasks(site: Site, run: string, file: string, options: A
   const source = { cwd: process.cwd(), tasksFile: file, messages: [], readAs: options.readAs ?? [] };
   const read = await readTasks(source, [...ids], directory);
   if (!read.ok) return read;
-  const by = await personOf(site.repository, options.by);
-  const { specs, notes } = withFreeIds(inOrderOfNeeds(read.value.list), before.value.view.tasks);
-  const requests = specs.map((spec) => requestOf(run, by, spec));
+  const by = await resolvePersonName(site.repository, options.by);
+  const { specs, notes } = withFreeIds(sortByDependencies(read.value.list), before.value.view.tasks);
+  const requests = specs.map((spec) => toAddTaskRequest(run, by, spec));
   const problems = specs.flatMap((spec, i) => {
     const why = whyNotAddable(spec, directory) ?? whyTooLarge(requests[i]!);
     return why === null ? [] : [`task ${spec.id} ${why}`];
@@ -85,7 +85,7 @@ export async function addTasks(site: Site, run: string, file: string, options: A
 
 /** Resolves once the cancellation is durable. The task's agent may take a moment longer to end. */
 export async function cancelTask(site: Site, run: string, id: string, options: TaskEditOptions): Edited {
-  const by = await personOf(site.repository, options.by);
+  const by = await resolvePersonName(site.repository, options.by);
   for (let tries = 0, failure = ''; ; tries++) {
     const read = await site.read();
     if (!read.ok) return read;
@@ -117,7 +117,7 @@ async function enqueue(
     const { view, live } = read.value;
     const { run } = view.run.spec;
     const records = new Map(view.tasks.map((task) => [task.spec.id, task]));
-    const missing = requests.filter((request) => !isRecordOf(request, records.get(request.task)));
+    const missing = requests.filter((request) => !matchesRequest(request, records.get(request.task)));
     if (missing.length === 0) return { ok: true, value: requests.map(({ task }) => records.get(task)!) };
     if (missing.length < left) [tries, left] = [0, missing.length];
     const added = `${requests.length - missing.length} of ${requests.length} tasks are in the run; adding the file again skips them`;
@@ -126,38 +126,38 @@ async function enqueue(
     const why = whyNotAdded(view.run, view.tasks, missing);
     if (why !== null) return refused(why);
     if (!live) return refused(`run ${run} was interrupted`, `skein resume ${run}`);
-    const room = roomForAdded(view.tasks);
-    if (room < missing.length && !wait)
-      return refused(queueFull(view, room, missing.length), 'add --wait to wait for room, or try again when tasks have ended');
+    const capacity = addedTaskCapacity(view.tasks);
+    if (capacity < missing.length && !wait)
+      return refused(queueFull(view, capacity, missing.length), 'add --wait to wait for room, or try again when tasks have ended');
     if (failure !== '' || tries === TRIES_MAX) return refused(failure || `run ${run} did not take the request`);
-    if (room <= 0 || performance.now() < nextAt) {
-      await sleep(room <= 0 ? PACE_MS : nextAt - performance.now());
+    if (capacity <= 0 || performance.now() < nextAt) {
+      await sleep(capacity <= 0 ? PACE_MS : nextAt - performance.now());
       continue;
     }
-    const answer = await send(site, 'add-task', batchOf(missing.slice(0, room)));
+    const answer = await send(site, 'add-task', combineRequests(missing.slice(0, capacity)));
     [tries, failure, nextAt] = [tries + 1, answer ?? '', performance.now() + (answer === '' ? PACE_MS : POLL_MS)];
   }
 }
 
 /** Combines as many of the leading requests as fit into one. */
-function batchOf([first, ...others]: readonly work.AddTask[]): work.AddTask {
+function combineRequests([first, ...others]: readonly work.AddTask[]): work.AddTask {
   const more: NonNullable<work.AddTask['more']> = [];
-  let bytes = bytesOf(first!);
+  let bytes = jsonByteLength(first!);
   for (const { run: _run, by: _by, ...next } of others.slice(0, work.ADDED_AT_ONCE_MAX - 1)) {
-    bytes += bytesOf(next) + 1;
+    bytes += jsonByteLength(next) + 1;
     if (bytes > TASK_BYTES_MAX) break;
     more.push(next);
   }
   return more.length === 0 ? first! : { ...first!, more };
 }
 
-function bytesOf(value: object): number {
+function jsonByteLength(value: object): number {
   return Buffer.byteLength(JSON.stringify(value));
 }
 
 /** Returns '' once the run has handled the request, null if no host is listening, and otherwise the error. */
-async function send(site: Site, verb: SignedVerb, request: work.CancelTask): Promise<string | null> {
-  const reply = await sendSigned(site.places, verb, request);
+async function send(site: Site, command: SignedCommand, request: work.CancelTask): Promise<string | null> {
+  const reply = await sendSigned(site.places, command, request);
   if (reply.kind === 'no-answer') return reply.detail;
   if (reply.kind !== 'answer') return null;
   return reply.answer.ok ? '' : reply.answer.detail;
@@ -172,27 +172,27 @@ function withFreeIds(
   const own = new Set(tasks.map(({ id }) => id.toLowerCase()));
   const renamed = new Map<string, string>();
   const specs = tasks.map((task) => {
-    const isForeign = (id: string): boolean =>
+    const isUsedByOtherTask = (id: string): boolean =>
       titles.has(id.toLowerCase()) && titles.get(id.toLowerCase()) !== wellFormed(task.title);
     const needs = task.needs.map((need) => renamed.get(need) ?? need);
-    if (!isForeign(task.id)) return { ...task, needs };
+    if (!isUsedByOtherTask(task.id)) return { ...task, needs };
     let n = 2;
-    while (isForeign(`${task.id}-${n}`) || own.has(`${task.id}-${n}`.toLowerCase())) n += 1;
+    while (isUsedByOtherTask(`${task.id}-${n}`) || own.has(`${task.id}-${n}`.toLowerCase())) n += 1;
     renamed.set(task.id, `${task.id}-${n}`);
     return { ...task, id: `${task.id}-${n}`, needs };
   });
   return { specs, notes: [...renamed].map(([from, to]) => `the run has another task ${from}, so this one is ${to}`) };
 }
 
-function requestOf(run: string, by: string, { id, title, text, needs, claims, capabilities }: work.TaskSpec): work.AddTask {
+function toAddTaskRequest(run: string, by: string, { id, title, text, needs, claims, capabilities }: work.TaskSpec): work.AddTask {
   const content = { title: wellFormed(title), text: wellFormed(text), needs, claims: claims.map(wellFormed) };
   return { run, task: id, by, ...content, ...(capabilities === undefined ? {} : { capabilities }) };
 }
 
-function isRecordOf(request: work.AddTask, record: work.TaskRecord | undefined): boolean {
-  const contentOf = ({ title, text, needs, claims, capabilities }: Omit<work.AddTask, 'run' | 'task' | 'by'>): string =>
+function matchesRequest(request: work.AddTask, record: work.TaskRecord | undefined): boolean {
+  const serializeContent = ({ title, text, needs, claims, capabilities }: Omit<work.AddTask, 'run' | 'task' | 'by'>): string =>
     JSON.stringify([title, text, needs, claims, capabilities]);
-  return record?.addedBy === request.by && contentOf(record.spec) === contentOf(request);
+  return record?.addedBy === request.by && serializeContent(record.spec) === serializeContent(request);
 }
 
 /**
@@ -216,13 +216,13 @@ function whyNotAddable(
 }
 
 function whyTooLarge(request: work.AddTask): string | null {
-  const bytes = bytesOf(request);
+  const bytes = jsonByteLength(request);
   return bytes > TASK_BYTES_MAX ? `has ${bytes} bytes; the limit is ${TASK_BYTES_MAX}` : null;
 }
 
-function queueFull({ run }: RunView, room: number, wanted: number): string {
-  const pending = `run ${run.spec.run} has ${ADDED_PENDING_MAX - room} added tasks that have not ended`;
-  return room <= 0
+function queueFull({ run }: RunView, capacity: number, wanted: number): string {
+  const pending = `run ${run.spec.run} has ${ADDED_PENDING_MAX - capacity} added tasks that have not ended`;
+  return capacity <= 0
     ? `${pending}, which is the limit`
     : `${pending}; ${wanted} more would exceed the limit of ${ADDED_PENDING_MAX}`;
 }

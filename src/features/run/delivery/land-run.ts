@@ -10,7 +10,7 @@ import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import type { GitIo } from '../adapters/index.ts';
 import type { WorkTable } from '../activity-options.ts';
 import type { Services } from '../io/index.ts';
-import { blameless } from '../../../runtime/embedded/activity.ts';
+import { rejectOnInterruption } from '../../../runtime/embedded/activity.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 import { applyCommitRules } from '../adapters/repository/commit-rules.ts';
@@ -22,13 +22,13 @@ import { verdictText } from '../core/landing/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
-import { outcomeOf } from './reply-to-task.ts';
+import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 import type { Outcome } from '../../../platform/types.ts';
 
 type Refusal = Extract<Awaited<ReturnType<typeof planLand>>, { ok: false }>;
 
-const HOW = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
+const LANDING_METHODS = { fastForward: 'fast-forward', rebase: 'rebase', nothing: 'already there' } as const;
 
 export interface LandSite {
   readonly io: GitIo;
@@ -48,7 +48,7 @@ export async function landRun(
 ): Promise<Outcome<LandReport>> {
   const { io, repository, halts } = site;
   const { run } = view.run.spec;
-  const scopes = scopesOf(view);
+  const scopes = runHaltScopes(view);
   const halted = await halts.refusal(scopes);
   if (halted !== null) return { ok: false, problem: halted };
   if (view.run.landed === 0)
@@ -63,7 +63,7 @@ export async function landRun(
     const { merge, message, paths } = plan;
     if (merge === undefined || resolve === undefined || options.dryRun === true || options.plan !== undefined)
       return refuse('refused', message, paths, nextStep(view, plan));
-    const resolved = await outcomeOf(() => resolve(merge, 'your branch', plan.tasks!.conflicting[0]));
+    const resolved = await catchProblem(() => resolve(merge, 'your branch', plan.tasks!.conflicting[0]));
     if (resolved.ok) return landRun(site, resolved.value, tasks, options);
     const { kind, what, details, next } = resolved.problem;
     return refuse(kind, `${message}, and ${what}`, details, `${next}; or ${nextStep(view, plan)}`);
@@ -74,21 +74,21 @@ export async function landRun(
     to: plan.to,
     tasks: plan.commits.map((commit) => commit.task),
   };
-  const foreign = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
-  if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: foreign } };
+  const skippedNotes = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
+  if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: skippedNotes } };
   // With regenerated files, identify the plan by its original commits. A generator may write a timestamp, which changes the
   // result each time.
   const to = rebase === undefined ? plan.to : plan.commits.map(({ was }) => was).join(' ');
   const id = sha256Hex(`${plan.branch} ${plan.from} ${to}`).slice(0, 16);
   if (options.dryRun === true)
-    return { ok: true, value: { ...report, how: HOW[plan.kind], verdicts: [], notes: foreign, plan: id } };
+    return { ok: true, value: { ...report, how: LANDING_METHODS[plan.kind], verdicts: [], notes: skippedNotes, plan: id } };
   if (options.plan !== undefined && options.plan !== id) {
     const what = `${report.branch} or run ${run} has changed since that plan was made; nothing was landed`;
     return refuse('refused', what, [], `skein land ${run} --dry-run`);
   }
   const checked = await recheck(site, view, plan).catch((error: unknown) => error as Error);
-  const since = await halts.refusal(scopes); // a halt during the checks must keep the branch from moving
-  if (since !== null) return { ok: false, problem: since };
+  const haltAfterChecks = await halts.refusal(scopes); // a halt during the checks must keep the branch from moving
+  if (haltAfterChecks !== null) return { ok: false, problem: haltAfterChecks };
   if (checked instanceof Error) throw checked;
   if (checked.violations.length > 0) {
     const details = checked.violations.map((violation) => `${violation.rule}: ${violation.detail}`);
@@ -108,10 +108,10 @@ export async function landRun(
       next,
     );
   }
-  const unjudged = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
-  if (unjudged.length > 0 && !acceptsUnusableChecks(view)) {
+  const unusableChecks = (checked.review ?? []).filter(({ kind }) => kind === 'unusable-check').map(({ detail }) => detail);
+  if (unusableChecks.length > 0 && !acceptsUnusableChecks(view)) {
     const next = `repair the check and run skein land ${run} again, or merge without checks: git merge skein/${run}`;
-    return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, unjudged, next);
+    return refuse('refused', `the changes of run ${run} could not be checked on the current ${report.branch}`, unusableChecks, next);
   }
   const final = await applyCommitRules(io, repository, plan, {
     hooks: options.hooks ?? true,
@@ -120,18 +120,18 @@ export async function landRun(
     rebased: (message, later) => withVerdict(message, checked.verdicts, later),
   });
   if (!final.ok) return refuse('refused', final.message, final.paths, final.todo);
-  const meanwhile = await halts.refusal(scopes); // check again, because hooks can take a long time
-  if (meanwhile !== null) return { ok: false, problem: meanwhile };
+  const haltAfterHooks = await halts.refusal(scopes); // check again, because hooks can take a long time
+  if (haltAfterHooks !== null) return { ok: false, problem: haltAfterHooks };
   const done = await applyLand(io, repository, final);
   if (!done.ok) return refuse('refused', done.message, done.paths, done.todo);
-  const how = HOW[final.kind];
+  const how = LANDING_METHODS[final.kind];
   const kept =
     plan.uncommitted === 0 ? [] : [`files with uncommitted edits, kept and not part of the checks: ${plan.uncommitted}`];
-  const notes = [...final.notes, ...foreign, ...kept];
+  const notes = [...final.notes, ...skippedNotes, ...kept];
   return { ok: true, value: { ...report, to: final.to, how, verdicts: checked.verdicts, notes } };
 }
 
-function scopesOf({ run: { spec } }: RunView): string[] {
+function runHaltScopes({ run: { spec } }: RunView): string[] {
   return [`run/${spec.run}`, ...(spec.scopes ?? [])];
 }
 
@@ -140,10 +140,10 @@ function scopesOf({ run: { spec } }: RunView): string[] {
  * change the user's own packages.
  */
 async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
-  const { provide } = await import('../adapters/environment/dependencies.ts');
+  const { linkNodeModules } = await import('../adapters/environment/dependencies.ts');
   const { freshCopies } = await import('../adapters/environment/private-copies.ts');
   const copies = freshCopies({ clone: realpathSync.native(tree), repository: realpathSync.native(repository), prepared });
-  await provide(tree, repository, null, undefined, copies);
+  await linkNodeModules(tree, repository, null, undefined, copies);
   await copies.dropUnusedModules();
 }
 
@@ -187,7 +187,7 @@ export async function recheck(
   },
 ): Promise<work.CheckResult> {
   const { spec } = view.run;
-  return withActivities(places, spec, { scopes: scopesOf(view), key: plan.to }, async (table, io) => {
+  return withActivities(places, spec, { scopes: runHaltScopes(view), key: plan.to }, async (table, io) => {
     const { run, checks, setup, sandbox } = spec;
     const { tree: fromTree } = await readCommit(gitIo, plan.from, { cwd: repository, asUser: true });
     const { tree } = await readCommit(gitIo, plan.to, { cwd: repository, asUser: true });
@@ -228,7 +228,7 @@ export async function recheck(
  * command.
  */
 export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, view: RunView): Rebase | undefined {
-  const [{ spec }, { tasks }, scopes] = [view.run, view, scopesOf(view)];
+  const [{ spec }, { tasks }, scopes] = [view.run, view, runHaltScopes(view)];
   if (spec.regenerate === undefined) return undefined;
   const { run, setup, sandbox } = spec;
   const regenerate = {
@@ -256,11 +256,11 @@ async function withActivities<T>(
   job: (table: WorkTable, io: ActivityIo) => Promise<T>,
 ): Promise<T> {
   const record = join(places.workspaces(spec.run), 'land.jsonl');
-  const [{ connectWarden }, { pureThread, workTable }] = await Promise.all([
+  const [{ connectSupervisor }, { createPureThread, createWorkActivities }] = await Promise.all([
     import('../../../runtime/embedded/warden/client.ts'),
     import('../activities.ts'),
   ]);
-  const warden = await connectWarden({
+  const supervisor = await connectSupervisor({
     run: spec.run,
     record,
     halt: {
@@ -272,21 +272,21 @@ async function withActivities<T>(
       record,
     },
   });
-  const pure = pureThread();
+  const pure = createPureThread();
   try {
     // Only the compose, baseline and check activities are used, and they need no services.
-    const none: Services = { directory: null, variables: async () => ({}), close: async () => {} };
-    const table = workTable({
+    const noServices: Services = { directory: null, variables: async () => ({}), close: async () => {} };
+    const table = createWorkActivities({
       places,
       access: spec.access,
       agents: spec.agents,
       passEnv: spec.passEnv,
       pure,
-      services: () => none,
+      services: () => noServices,
       say: () => {},
     });
     const io = {
-      exec: blameless(warden.exec),
+      exec: rejectOnInterruption(supervisor.exec),
       blobs: fileBlobs(places.blobs(spec.run)),
       signal: new AbortController().signal,
       idempotencyKey: `land/${key}`,
@@ -294,6 +294,6 @@ async function withActivities<T>(
     return await job(table, io);
   } finally {
     await pure.close();
-    await warden.close();
+    await supervisor.close();
   }
 }

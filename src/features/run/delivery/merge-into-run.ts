@@ -6,30 +6,30 @@ import type { work } from '../../../core/contracts/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { repositoryAt } from '../adapters/repository/git.ts';
-import { contains, mergeBase, mergeCommits, objectsOf } from '../adapters/repository/merge-commits.ts';
-import { commitNamed } from '../adapters/repository/open.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../adapters/repository/merge-commits.ts';
+import { resolveCommit } from '../adapters/repository/open.ts';
 import { keepRef } from '../adapters/repository/refs.ts';
-import { currentTask, whyNoReply } from '../core/conversation.ts';
+import { currentTask, replyRejectionReason } from '../core/conversation.ts';
 import { hasMerge } from '../core/merges.ts';
 import type { LiveRun, Merged, MergeOptions, RunView } from '../types.ts';
-import { checkedId, findTask, handOver, outcomeOf, type ReplySite, TRIES_MAX } from './reply-to-task.ts';
-import { personOf } from './signed-commands.ts';
+import { checkedId, findTask, deliverReply, catchProblem, type ReplySite, TRIES_MAX } from './reply-to-task.ts';
+import { resolvePersonName } from './signed-commands.ts';
 
 export function mergeIntoRun(site: ReplySite, run: string, revision: string, options: MergeOptions): Promise<Outcome<Merged>> {
-  return outcomeOf(async () => {
+  return catchProblem(async () => {
     const { io, repository } = site;
-    const commit = await commitNamed(io, repository, revision);
+    const commit = await resolveCommit(io, repository, revision);
     if (commit === null) throw failure('missing', `${repository} has no commit ${revision}`, 'fetch it first');
-    const [id, by] = [checkedId(options.id ?? `merge-${commit}`), await personOf(repository, options.by)];
+    const [id, by] = [checkedId(options.id ?? `merge-${commit}`), await resolvePersonName(repository, options.by)];
     let resumed: LiveRun | null = null;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
       const { view, live }: { view: RunView; live: boolean } =
         resumed === null ? unwrap(await site.read()) : { view: resumed.view(), live: true };
       if (view.tasks.some((task) => hasMerge(task, id))) return { run, resumed };
-      const objects = await objectsOf(io, repository);
-      const shared = await mergeBase(io, objects, view.run.tip, commit);
-      if (shared === commit) return { run, resumed };
-      if (shared === null)
+      const objects = await objectStoreOptions(io, repository);
+      const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
+      if (mergeBaseCommit === commit) return { run, resumed };
+      if (mergeBaseCommit === null)
         throw failure(
           'refused',
           `${revision} and run ${run} have no commit in common`,
@@ -40,15 +40,15 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
       const merged = await mergeCommits(io, objects, view.run.tip, commit);
       const task =
         options.task === undefined
-          ? (replaced ?? resolverOf(view, merged.ok ? [] : merged.conflicts))
+          ? (replaced ?? chooseResolvingTask(view, merged.ok ? [] : merged.conflicts))
           : findTask(view, options.task);
       const replaces = task === replaced ? task.merge!.commit : options.isDone === true ? commit : undefined;
       const merge = { commit, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
-      const why = whyNoReply(view.run, view.tasks.length, task, reply);
+      const why = replyRejectionReason(view.run, view.tasks.length, task, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);
       await keepRef(io, await repositoryAt(io, repository), `refs/skein/${run}/merge.${commit}`, commit);
-      const opened: LiveRun | null = await handOver(site, reply, live);
+      const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
     throw failure('refused', `run ${run} did not take the request`, `skein status ${run}`);
@@ -56,10 +56,10 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
 }
 
 /** Chooses the task whose agent should resolve the conflicts, preferring the last one that changed a conflicting file. */
-function resolverOf({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
+function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
   const current = ({ spec }: work.TaskRecord): work.TaskRecord => currentTask(tasks, spec.id)!;
-  const able = tasks.filter((task) => whyNoReply(run, tasks.length, current(task), { text: '' }) === null);
-  const landed = able.filter(({ state }) => state === 'landed');
+  const eligible = tasks.filter((task) => replyRejectionReason(run, tasks.length, current(task), { text: '' }) === null);
+  const landed = eligible.filter(({ state }) => state === 'landed');
   const paths = new Set(conflicts);
   const chosen =
     landed.findLast(({ attempts }) => attempts.at(-1)!.files.some(({ path }) => paths.has(path))) ??

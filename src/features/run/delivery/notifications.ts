@@ -5,10 +5,10 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { Halts } from '../../../platform/halt/halts.ts';
-import { placesOf } from '../../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import type { RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
 
@@ -27,12 +27,12 @@ export class Notifier {
   /** `target` is an http or https URL, or a shell command. Either receives one JSON document. */
   constructor(repository: string, run: string, target: string) {
     [this.#repository, this.#target] = [repository, target];
-    this.#marker = join(placesOf(repository).runDirectory(run), 'notified');
+    this.#marker = join(repositoryPlaces(repository).runDirectory(run), 'notified');
     this.#seen = new Set(existsSync(this.#marker) ? readFileSync(this.#marker, 'utf8').split('\n') : []);
   }
 
   /** Sends notifications for the tasks that newly need a person. Call it with every new state of the run. */
-  see({ run, tasks }: RunView): void {
+  update({ run, tasks }: RunView): void {
     for (const task of tasks) {
       if (task.state !== 'needs-input' && task.state !== 'held') continue;
       const key = JSON.stringify([task.spec.id, task.step]);
@@ -40,16 +40,16 @@ export class Notifier {
       this.#seen.add(key);
       this.#sending = this.#sending
         .then(async () => {
-          const halted = await new Halts(placesOf(this.#repository)).refusal([`run/${run.spec.run}`, ...(run.spec.scopes ?? [])]);
+          const halted = await new Halts(repositoryPlaces(this.#repository)).refusal([`run/${run.spec.run}`, ...(run.spec.scopes ?? [])]);
           if (halted !== null) throw new Error(halted.what);
           const via = /^https?:\/\//i.test(this.#target) ? 'webhook' : 'command';
-          await this.#send(via, JSON.stringify(this.#documentOf(run.spec.run, task)));
+          await this.#send(via, JSON.stringify(this.#buildPayload(run.spec.run, task)));
           this.sent.push({ sent: 'notification', task: task.spec.id, state: task.state, via });
           appendFileSync(this.#marker, `${key}\n`);
         })
         .catch(
           (error: unknown) =>
-            void this.#failures.add(`a notification failed, and is sent again on a resume: ${messageOf(error)}`),
+            void this.#failures.add(`a notification failed, and is sent again on a resume: ${errorMessage(error)}`),
         );
     }
   }
@@ -63,7 +63,7 @@ export class Notifier {
   /**
    * Builds the JSON payload. Chat services show `text` and interpret markup in it, so the agent's output goes only in `message`.
    */
-  #documentOf(run: string, { spec, state, detail, messages = [] }: work.TaskRecord): object {
+  #buildPayload(run: string, { spec, state, detail, messages = [] }: work.TaskRecord): object {
     const [task, isHeld] = [shellWord(spec.id), state === 'held'];
     const next = isHeld ? `skein review ${run} ${task}` : `skein reply ${run} ${task} -m TEXT`;
     return {

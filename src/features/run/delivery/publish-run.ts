@@ -1,14 +1,14 @@
 /** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
 import { unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
-import { contains, mergeBase, mergeCommits, objectsOf } from '../adapters/repository/merge-commits.ts';
+import { derivedCommitMatcher, RunHistory } from '../adapters/repository/landed.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../adapters/repository/merge-commits.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import type { LandSite } from './land-run.ts';
-import { commandAgain, PullRequestService } from './pull-request-service.ts';
+import { formatRetryCommand, PullRequestService } from './pull-request-service.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
 import { pullRequestText } from './pull-request-text.ts';
-import { outcomeOf } from './reply-to-task.ts';
+import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
 export function publishRun(
@@ -18,13 +18,13 @@ export function publishRun(
   options: PublishOptions,
   resolve?: Resolver,
 ): Promise<Outcome<PullRequest>> {
-  return outcomeOf(async () => {
+  return catchProblem(async () => {
     const { run } = view.run.spec;
-    const [branch, again] = [`skein/${run}`, commandAgain([run], options)];
-    const service = await PullRequestService.open(site, view, options, again);
+    const [branch, retryCommand] = [`skein/${run}`, formatRetryCommand([run], options)];
+    const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string') {
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
-      return { published: false, why: service, commands: [`git push ${remote} ${branch}`, again] };
+      return { published: false, why: service, commands: [`git push ${remote} ${branch}`, retryCommand] };
     }
     const { now = view, isPushed = false } = resolve === undefined ? {} : await catchUp(site, service, run, resolve);
     if (!isPushed) await service.push(`refs/heads/${branch}`, branch, `git push ${service.target.remote} ${branch}`);
@@ -45,11 +45,11 @@ async function catchUp(
 ): Promise<{ readonly now?: RunView | undefined; readonly isPushed?: boolean }> {
   const history = await RunHistory.read(io, repository, run);
   if (history === null) return {};
-  const objects = await objectsOf(io, repository);
+  const objects = await objectStoreOptions(io, repository);
   const [pushed, base] = [await service.fetchBranch(`skein/${run}`), await service.fetchBase()];
   const isPushed = pushed !== null && (await contains(io, objects, pushed, history.tip));
   // The remote branch may belong to another clone's run with the same number. Do not merge it, and let the push fail.
-  if (pushed !== null && !isPushed && !history.landings.some(madeFrom(await history.since(pushed)))) return {};
+  if (pushed !== null && !isPushed && !history.landings.some(derivedCommitMatcher(await history.since(pushed)))) return {};
   const conflictsWithBase = async (head: string): Promise<boolean> =>
     base !== null &&
     (await mergeBase(io, objects, head, base.commit)) !== null &&

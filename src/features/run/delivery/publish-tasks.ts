@@ -8,17 +8,17 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { gitOk, repositoryAt } from '../adapters/repository/git.ts';
-import { madeFrom, RunHistory } from '../adapters/repository/landed.ts';
-import { contains, mergeBase, mergeCommits, objectsOf, type ObjectOptions } from '../adapters/repository/merge-commits.ts';
+import { derivedCommitMatcher, RunHistory } from '../adapters/repository/landed.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions, type ObjectOptions } from '../adapters/repository/merge-commits.ts';
 import { taskSlug } from '../adapters/repository/names.ts';
-import { commitNamed } from '../adapters/repository/open.ts';
+import { resolveCommit } from '../adapters/repository/open.ts';
 import { keepRef } from '../adapters/repository/refs.ts';
 import { type Blocked, type LandedCommit, Transplant } from '../adapters/repository/transplant.ts';
 import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
 import { type LandSite, recheck, regeneratingRebase } from './land-run.ts';
-import { commandAgain, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
-import { cell, pullRequestText } from './pull-request-text.ts';
-import { outcomeOf } from './reply-to-task.ts';
+import { formatRetryCommand, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
+import { escapeMarkdown, pullRequestText } from './pull-request-text.ts';
+import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
 /** The published work of a task, on which the tasks that depend on it are stacked. */
@@ -35,14 +35,14 @@ interface Stack {
  */
 export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonly string[]): string[] {
   const landed = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map((task) => task.spec.id);
-  const firsts = named.map((id) => {
+  const originals = named.map((id) => {
     const task = tasks.find((one) => one.spec.id === id);
     const next = `skein status ${spec.run}`;
     if (task === undefined) throw failure('usage', `run ${spec.run} has no task ${id}${hint(id, landed)}`, next);
     if (!landed.includes(task.follows ?? id)) throw failure('refused', `task ${id} of run ${spec.run} has not landed`, next);
     return task.follows ?? id;
   });
-  return named.length === 0 ? landed : [...new Set(firsts)];
+  return named.length === 0 ? landed : [...new Set(originals)];
 }
 
 export function publishTasks(
@@ -52,22 +52,22 @@ export function publishTasks(
   options: PublishOptions,
   resolve?: Resolver,
 ): Promise<Outcome<readonly TaskPullRequest[]>> {
-  return outcomeOf(async () => {
+  return catchProblem(async () => {
     const { run } = view.run.spec;
     const tasks = tasksToPublish(view, named);
-    const again = commandAgain([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
-    const service = await PullRequestService.open(site, view, options, again);
+    const retryCommand = formatRetryCommand([run, ...(named.length === 0 ? ['--each'] : named.map(shellWord))], options);
+    const service = await PullRequestService.open(site, view, options, retryCommand);
     if (typeof service === 'string')
-      return tasks.map((task) => ({ task, ...pullRequestText(view, task), published: false, why: service, commands: [again] }));
+      return tasks.map((task) => ({ task, ...pullRequestText(view, task), published: false, why: service, commands: [retryCommand] }));
     const base = await service.fetchBase();
     if (base === null) {
       const what = `${service.target.receiving} has no branch ${service.target.base ?? 'to propose the change for'}`;
       throw failure('missing', what, 'push it, or name another one with --base');
     }
-    const objects = await objectsOf(site.io, site.repository);
+    const objects = await objectStoreOptions(site.io, site.repository);
     const publisher = new TaskPublisher({ site, service, objects, base, resolve }, view);
     // A task that fails does not prevent the others from being published.
-    for (const task of tasks) await outcomeOf(() => publisher.publish(task));
+    for (const task of tasks) await catchProblem(() => publisher.publish(task));
     return publisher.results;
   });
 }
@@ -111,28 +111,28 @@ class TaskPublisher {
     const { site, service, objects, base, resolve } = this.#context;
     const { run } = this.#view.run.spec;
     const branch = `skein/${run}-${taskSlug(task)}`;
-    const { merged, url: openUrl } = await this.#pullRequestsOf(task);
+    const { merged, url: openUrl } = await this.#findPullRequests(task);
     const pushed = await service.fetchBranch(branch);
-    const needs = new Set(this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#firstOf(id)));
-    const asked = new Set<string>();
+    const needs = new Set(this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)));
+    const requestedMerges = new Set<string>();
     // Each iteration finishes, finds another task to stack on, or has the run merge another commit.
     for (;;) {
-      const below = await this.#stackOf(needs);
+      const below = await this.#publishDependencies(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
       const stack = { open: below.open, merged: [...merged, ...below.merged] };
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
-      const own = history.landings.filter((one) => this.#firstOf(one.task) === task);
-      const isMerged = madeFrom(await history.since(base.commit, ...merged));
-      const isPushed = madeFrom(pushed === null ? [] : await history.since(pushed));
-      if (pushed !== null && openUrl === undefined && merged.length === 0 && !own.some(isPushed))
+      const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
+      const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
+      const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
+      if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed))
         throw failure(
           'refused',
           `${service.target.remote} has a branch ${branch} that is not from this run`,
           'delete or rename it there',
         );
-      const pending = own.filter((one) => !isMerged(one) && !isPushed(one));
-      const isDone = own.every((one) => isMerged(one) || this.#isMergeTask(one.task));
+      const pending = taskCommits.filter((one) => !isMerged(one) && !isPushed(one));
+      const isDone = taskCommits.every((one) => isMerged(one) || this.#isMergeTask(one.task));
       const built = isDone ? null : await this.#build(task, history, pushed, pending, stack);
       if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
         const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
@@ -140,7 +140,7 @@ class TaskPublisher {
         return stack;
       }
       if (built.ok) {
-        const changed = { from: built.from, to: built.commit, commits: own };
+        const changed = { from: built.from, to: built.commit, commits: taskCommits };
         const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(async (error: unknown) => {
           await service.checkHalts(); // report a halt as such if it interrupted the checks
           throw error;
@@ -160,13 +160,13 @@ class TaskPublisher {
         // A pull request from a fork cannot target a branch of that fork.
         const target = (service.target.fork === undefined ? stack.open.at(-1) : undefined) ?? base;
         const { title, body } = pullRequestText(this.#view, task, verdicts);
-        const first = stack.open.map(({ name, url }) => `- ${url} (${cell(name)})\n`).join('');
+        const first = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
         const text = {
           title,
           body: first === '' ? body : `Stacked on these pull requests; merge them first:\n\n${first}\n${body}`,
         };
         const { url, isNew } = await service.publish({ ...text, branch, base: target.name }, openUrl);
-        const ref = `${this.#refsOf(task)}${/\d+$/.exec(url)?.[0] ?? 0}`;
+        const ref = `${this.#pullRefPrefix(task)}${/\d+$/.exec(url)?.[0] ?? 0}`;
         await keepRef(site.io, await repositoryAt(site.io, site.repository), ref, built.commit);
         this.results.push({
           task,
@@ -179,11 +179,11 @@ class TaskPublisher {
         });
         return { open: [{ name: branch, commit: built.commit, url }], merged: stack.merged };
       }
-      const other = built.entangled === undefined ? undefined : this.#firstOf(built.entangled);
+      const other = built.entangled === undefined ? undefined : this.#originalTaskId(built.entangled);
       const order = (id: string): number => history.landings.findIndex((one) => one.task === id);
       if (other !== undefined && order(other) < order(task) && !needs.has(other)) needs.add(other);
-      else if (built.merge !== undefined && resolve !== undefined && !asked.has(built.merge)) {
-        asked.add(built.merge);
+      else if (built.merge !== undefined && resolve !== undefined && !requestedMerges.has(built.merge)) {
+        requestedMerges.add(built.merge);
         const isBase = await contains(site.io, objects, base.commit, built.merge);
         this.#view = await resolve(built.merge, isBase ? base.name : 'what people pushed', task);
       } else {
@@ -213,7 +213,7 @@ class TaskPublisher {
     const transplant = new Transplant(io, objects, {
       tip,
       upstream,
-      leftOut: landings.filter((one) => !included.has(this.#firstOf(one.task))),
+      leftOut: landings.filter((one) => !included.has(this.#originalTaskId(one.task))),
       heads: [head, ...bases.map(({ commit }) => commit)],
       rebase: regeneratingRebase(site, this.#view),
     });
@@ -241,7 +241,7 @@ class TaskPublisher {
   }
 
   /** Publishes these tasks and returns their combined stack, without the branches that another of them already includes. */
-  async #stackOf(needs: ReadonlySet<string>): Promise<Stack> {
+  async #publishDependencies(needs: ReadonlySet<string>): Promise<Stack> {
     const stacks = new Map<string, Stack>();
     for (const need of needs) stacks.set(need, await this.publish(need));
     const outer = [...stacks].filter(([need]) => ![...needs].some((other) => this.#needs.get(other)!.has(need)));
@@ -252,25 +252,25 @@ class TaskPublisher {
   }
 
   /** Returns the last commits of the task's merged pull requests, and the URL of its open one. */
-  async #pullRequestsOf(task: string): Promise<{ readonly merged: string[]; readonly url: string | undefined }> {
+  async #findPullRequests(task: string): Promise<{ readonly merged: string[]; readonly url: string | undefined }> {
     const { site, service, objects } = this.#context;
-    const args = ['--no-literal-pathspecs', 'for-each-ref', '--format=%(refname) %(objectname)', `${this.#refsOf(task)}*`];
+    const args = ['--no-literal-pathspecs', 'for-each-ref', '--format=%(refname) %(objectname)', `${this.#pullRefPrefix(task)}*`];
     const refs = await gitOk(site.io, args, objects);
     const merged: string[] = [];
     let url: string | undefined;
     for (const [, number, commit] of refs.matchAll(/-([1-9]\d*) (\w+)$/gm)) {
       const found = await service.read(Number(number));
       if (found.state === 'open') url = found.url;
-      if (found.state === 'merged') merged.push((await commitNamed(site.io, site.repository, found.head)) ?? commit!);
+      if (found.state === 'merged') merged.push((await resolveCommit(site.io, site.repository, found.head)) ?? commit!);
     }
     return { merged, url };
   }
 
-  #refsOf(task: string): string {
+  #pullRefPrefix(task: string): string {
     return `refs/skein/${this.#view.run.spec.run}/${taskSlug(task)}/pull-`;
   }
 
-  #firstOf(id: string): string {
+  #originalTaskId(id: string): string {
     return this.#view.tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
   }
 

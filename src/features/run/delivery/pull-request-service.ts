@@ -31,14 +31,14 @@ export class PullRequestService {
   readonly #spec: RunView['run']['spec'];
   readonly #forge: Forge | null;
   /** The command that error messages suggest for a retry. */
-  readonly #again: string;
+  readonly #retryCommand: string;
 
   /** Returns the service, or a string that explains why no pull request can be opened here. */
   static async open(
     site: LandSite,
     { run: { spec } }: RunView,
     options: PublishOptions,
-    again: string,
+    retryCommand: string,
   ): Promise<PullRequestService | string> {
     const target = unwrap(await pullRequestTarget(site.repository, spec, options));
     if (target === null) return 'this repository has no remote';
@@ -48,7 +48,7 @@ export class PullRequestService {
       const url = (await asUser(site.repository, ['git', 'ls-remote', '--get-url', '--', target.receiving])).stdout.toString();
       forge = await openForge({ kind: options.forge, remoteUrl: url.trim(), env: process.env });
     }
-    const service = new PullRequestService(site, spec, target, forge, again);
+    const service = new PullRequestService(site, spec, target, forge, retryCommand);
     await service.checkHalts();
     return service;
   }
@@ -58,9 +58,9 @@ export class PullRequestService {
     spec: RunView['run']['spec'],
     target: PullRequestTarget,
     forge: Forge | null,
-    again: string,
+    retryCommand: string,
   ) {
-    [this.#site, this.#spec, this.target, this.#forge, this.#again] = [site, spec, target, forge, again];
+    [this.#site, this.#spec, this.target, this.#forge, this.#retryCommand] = [site, spec, target, forge, retryCommand];
   }
 
   /** Fetches the target branch, or returns null if the remote does not have it. */
@@ -73,7 +73,7 @@ export class PullRequestService {
   }
 
   /** Pushes without force, so that nothing a person pushed is lost. */
-  async push(source: string, branch: string, next: string = this.#again): Promise<void> {
+  async push(source: string, branch: string, next: string = this.#retryCommand): Promise<void> {
     await this.checkHalts();
     const { remote } = this.target;
     const commit = (await this.#run(['git', 'rev-parse', '--verify', source], 'git rev-parse')).trim();
@@ -89,24 +89,24 @@ export class PullRequestService {
   }
 
   /**
-   * Opens or updates a pull request, preserving people's edits of its description. `known` is the URL of the branch's open pull
+   * Opens or updates a pull request, preserving people's edits of its description. `openUrl` is the URL of the branch's open pull
    * request, whose base may change.
    */
-  async publish(draft: Draft, known?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
+  async publish(draft: Draft, openUrl?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     await this.checkHalts();
-    const { url, isNew } = await this.#openOrUpdate(draft, known);
+    const { url, isNew } = await this.#openOrUpdate(draft, openUrl);
     this.#site.onSent?.({ sent: 'pull-request', branch: draft.branch, url, isNew });
     return { url, isNew };
   }
 
-  async #openOrUpdate(draft: Draft, known?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
+  async #openOrUpdate(draft: Draft, openUrl?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     const { fork } = this.target;
     if (this.#forge !== null) {
       const base = draft.base ?? (await this.fetchBase())?.name ?? '';
       const request = { ...draft, base, ...(fork === undefined ? {} : { fork }) };
       return this.#forge.publish(request).catch((error: unknown) => this.#rethrow(error));
     }
-    let url = known;
+    let url = openUrl;
     if (url === undefined) {
       const { title, body } = mergeDescription(null, draft);
       const argv = [
@@ -124,12 +124,12 @@ export class PullRequestService {
       // If an open pull request has this head and base, even across forks, gh's error names its URL.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
       if (url === undefined)
-        throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#again, [stderr.toString().trim()]);
+        throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#retryCommand, [stderr.toString().trim()]);
     }
     const now = await this.#view(url, 'title,body,baseRefName');
     const { title, body } = mergeDescription({ title: now.title ?? draft.title, body: now.body ?? '' }, draft);
     const base = draft.base === undefined || draft.base === now.baseRefName ? [] : ['--base', draft.base];
-    await this.#run(['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base], 'gh pr edit', this.#again, body);
+    await this.#run(['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base], 'gh pr edit', this.#retryCommand, body);
     return { url, isNew: false };
   }
 
@@ -155,7 +155,7 @@ export class PullRequestService {
     return { name, commit: (await this.#run(['git', 'rev-parse', '--verify', ref], 'git rev-parse')).trim() };
   }
 
-  async #run(argv: readonly string[], name: string, next: string = this.#again, stdin?: string): Promise<string> {
+  async #run(argv: readonly string[], name: string, next: string = this.#retryCommand, stdin?: string): Promise<string> {
     const variables = await this.#forge?.gitEnvironment().catch((error: unknown) => this.#rethrow(error));
     const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, stdin, undefined, variables);
     if (exitCode !== 0) throw failure('missing', `${name} failed with exit code ${exitCode}`, next, [stderr.toString().trim()]);
@@ -168,12 +168,12 @@ export class PullRequestService {
   }
 
   #rethrow(error: unknown): never {
-    throw error instanceof ForgeError ? failure('missing', error.message, this.#again) : error;
+    throw error instanceof ForgeError ? failure('missing', error.message, this.#retryCommand) : error;
   }
 }
 
 /** Formats the `skein pr` command with the same arguments, for a retry. */
-export function commandAgain(words: readonly string[], { remote, base }: PublishOptions): string {
+export function formatRetryCommand(words: readonly string[], { remote, base }: PublishOptions): string {
   return [
     'skein pr',
     ...words,

@@ -35,11 +35,11 @@ export async function pullRequestTarget(
   const listed = (await asUser(repository, ['git', 'config', '-z', '--get-regexp', '^(remote|branch)\\.'])).stdout.toString();
   const config = new Map([...listed.matchAll(/([^\0\n]+)\n([^\0]*)\0/g)].map(([, key, value]) => [key!, value!]));
   const remotes = [...config.keys()].flatMap((key) => /^remote\.(.+)\.url$/.exec(key)?.[1] ?? []);
-  const ofBranch = (key: string): string | undefined =>
+  const branchConfig = (key: string): string | undefined =>
     baseBranch === undefined ? undefined : config.get(`branch.${baseBranch}.${key}`);
-  const tracked = ofBranch('remote') === '.' ? undefined : ofBranch('remote');
-  const usual = remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
-  const remote = options.remote ?? ofBranch('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? usual;
+  const tracked = branchConfig('remote') === '.' ? undefined : branchConfig('remote');
+  const defaultRemote = remotes.length === 1 ? remotes[0] : remotes.find((name) => name === 'origin');
+  const remote = options.remote ?? branchConfig('pushremote') ?? config.get('remote.pushdefault') ?? tracked ?? defaultRemote;
   const known = remotes.length === 0 ? [] : [`remotes: ${remotes.join(', ')}`];
   if (remote === undefined && remotes.length === 0) return { ok: true, value: null };
   if (remote === undefined)
@@ -50,11 +50,11 @@ export async function pullRequestTarget(
       `skein pr ${run} --remote NAME`,
     );
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
-  if (!remotes.includes(remote) && (options.remote !== undefined || hosted(remote) === null))
+  if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote) === null))
     return refuse('usage', `there is no remote "${remote}"`, known, `skein pr ${run} --remote NAME`);
 
   const base =
-    options.base ?? (tracked === undefined ? undefined : ofBranch('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
+    options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
   if (base === '') return refuse('usage', '--base needs the name of a branch', [], `skein pr ${run} --base BRANCH`);
   // In a fork, the pull request goes to the parent: the remote that the branch tracks, gh's default repository, or `upstream`.
   const receiving =
@@ -62,13 +62,13 @@ export async function pullRequestTarget(
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
     (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base)) ? 'upstream' : remote);
   const pushUrl = config.get(`remote.${remote}.pushurl`);
-  const from = await placeOf(repository, remote, pushUrl ?? config.get(`remote.${remote}.url`));
-  const to = await placeOf(repository, receiving, config.get(`remote.${receiving}.url`));
+  const from = await hostedRepository(repository, remote, pushUrl ?? config.get(`remote.${remote}.url`));
+  const to = await hostedRepository(repository, receiving, config.get(`remote.${receiving}.url`));
   const isFork = from !== null && to !== null && from.name !== to.name;
   return { ok: true, value: { remote, pushUrl, receiving, repo: to?.name, fork: isFork ? from.owner : undefined, base } };
 }
 
-interface Hosted {
+interface HostedRepository {
   readonly owner: string;
   /** `[HOST/]OWNER/REPO`, as gh expects it. */
   readonly name: string;
@@ -82,11 +82,11 @@ async function isOnlyInFork(repository: string, fork: string, base: string | und
 }
 
 /** Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`. */
-async function placeOf(repository: string, remote: string, url: string = remote): Promise<Hosted | null> {
-  return hosted(url) ?? hosted((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim());
+async function hostedRepository(repository: string, remote: string, url: string = remote): Promise<HostedRepository | null> {
+  return parseHostedUrl(url) ?? parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim());
 }
 
-function hosted(url: string): Hosted | null {
+function parseHostedUrl(url: string): HostedRepository | null {
   const [, host, owner, name] =
     /^(?:(?:https?|ssh|git):\/\/)?(?:[^@/]+@)?(\w[\w.-]*)(?::\d+\/|:\/?|(?<=:\/\/.*)\/)([\w.-]+)\/([\w.-]+?)(?:\.git)?\/?$/.exec(
       url,

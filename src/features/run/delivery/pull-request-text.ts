@@ -29,7 +29,7 @@ export function pullRequestText(
   const first = all.find(({ spec }) => spec.id === task)?.follows ?? task;
   const tasks = all.filter(({ spec, follows }) => task === undefined || (follows ?? spec.id) === first);
   const landed = tasks.filter(({ state }) => state === 'landed');
-  const asked = landed.filter(({ follows }) => follows === undefined);
+  const originals = landed.filter(({ follows }) => follows === undefined);
   const more = `\`skein runs show ${run.spec.run}\``;
   const section = (heading: string, items: readonly string[], charsMax = LIST_CHARS_MAX, lead: string[] = []): string[] => {
     let chars = 0;
@@ -37,78 +37,78 @@ export function pullRequestText(
     const rest = shown.length === items.length ? [] : ['', `${items.length - shown.length} more: ${more}`];
     return items.length === 0 ? [] : [`## ${heading}`, '', ...lead, ...shown, ...rest, ''];
   };
-  const quoted = (heading: string, of: readonly Task[], textOf: (one: Task) => string): string[] => {
-    const blocks = of.flatMap((one) => (textOf(one).trim() === '' ? [] : `${cell(one.spec.id)}:\n\n${fenced(textOf(one))}\n`));
+  const quoted = (heading: string, items: readonly Task[], getText: (one: Task) => string): string[] => {
+    const blocks = items.flatMap((one) => (getText(one).trim() === '' ? [] : `${escapeMarkdown(one.spec.id)}:\n\n${fenced(getText(one))}\n`));
     return section(heading, blocks, QUOTED_CHARS_MAX);
   };
-  const listed = (of: readonly Task[], linesOf: (one: Task) => readonly string[]): string[] =>
-    of.flatMap((one) => linesOf(one).map((line) => `- ${cell(one.spec.id)}: ${cell(line)}`));
+  const listed = (items: readonly Task[], getLines: (one: Task) => readonly string[]): string[] =>
+    items.flatMap((one) => getLines(one).map((line) => `- ${escapeMarkdown(one.spec.id)}: ${escapeMarkdown(line)}`));
   const checked = landed.filter((one) => one.verdicts.length > 0);
   const checks = (verdicts ?? (checked.find(({ commit }) => commit === run.tip) ?? checked.at(-1))?.verdicts ?? []).map(
     checkLine,
   );
   const header = ['| task | agent | files | lines | commit | result |', '|---|---|---|---|---|---|'];
-  const open = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${cell(spec.id)}`);
+  const open = tasks.filter(({ state }) => state !== 'landed').map(({ spec }) => `- ${escapeMarkdown(spec.id)}`);
   const body = [
-    ...quoted('Description', asked, ({ spec }) => (spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`)),
-    ...section('What changed', landed.map(rowOf), LIST_CHARS_MAX, header),
-    ...quoted('Last messages of the agents', landed, (one) => winnerOf(one)?.said ?? ''),
+    ...quoted('Description', originals, ({ spec }) => (spec.text.includes(spec.title) ? spec.text : `${spec.title}\n\n${spec.text}`)),
+    ...section('What changed', landed.map(formatTaskRow), LIST_CHARS_MAX, header),
+    ...quoted('Last messages of the agents', landed, (one) => landedAttempt(one)?.said ?? ''),
     ...section('Checks', checks.length === 0 ? ['- none ran'] : checks),
     ...section(
       'Changes that needed review',
       listed(landed, ({ accepted = [] }) => accepted.map(reasonText)),
     ),
-    ...section('Flags and derived files', listed(landed, notesOf)),
+    ...section('Flags and derived files', listed(landed, taskNotes)),
     ...section(
       'Flaky tests (failed, then passed on a retry)',
       listed(tasks, ({ flaky = [] }) => flaky),
     ),
-    ...section('Rejected attempts', [...new Set(tasks.flatMap(rejectionsOf))]),
+    ...section('Rejected attempts', [...new Set(tasks.flatMap(formatRejections))]),
     ...section('Not included', open),
     `Cost: ${costText(run, task === undefined ? null : tasks)}. Sandbox: ${run.spec.sandbox}. Only the checks listed above were run.`,
   ];
-  const titles = asked.map(({ spec }) => oneLine(spec.title));
+  const titles = originals.map(({ spec }) => oneLine(spec.title));
   const title = titles.length === 1 ? titles[0]! : `${titles.length} tasks: ${titles.join('; ')}`;
   return { title: shortened(title, TITLE_CHARS_MAX), body: `${body.join('\n')}\n` };
 }
 
-function winnerOf({ attempts }: Task): work.AttemptRecord | undefined {
+function landedAttempt({ attempts }: Task): work.AttemptRecord | undefined {
   return attempts.findLast(({ outcome }) => outcome === 'landed');
 }
 
-function rowOf(task: Task): string {
+function formatTaskRow(task: Task): string {
   const { spec, commit, verdicts, verifiedBy = [], newTests, accepted = [] } = task;
-  const { agent = '', files = [], filesTotal = 0, approval, automatic, editedBy } = winnerOf(task) ?? {};
+  const { agent = '', files = [], filesTotal = 0, approval, automatic, editedBy } = landedAttempt(task) ?? {};
   const [added, removed] = (['added', 'removed'] as const).map((key) => files.reduce((sum, file) => sum + file[key], 0));
   const kinds = accepted.length === 0 ? '' : ` (${[...new Set(accepted.map(({ kind }) => kind))].join(', ')})`;
   const review = approval !== undefined ? `; approved by ${approval.by}${kinds}` : kinds && `; allowed in advance${kinds}`;
   const result = `${completionText(verdicts, verifiedBy, newTests)}${review}`;
   const name = spec.id === spec.title ? spec.id : `${spec.id}: ${spec.title}`;
-  return `| ${cell(name)} | ${automatic === true ? 'none' : cell(editedBy ?? agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${cell(result)} |`;
+  return `| ${escapeMarkdown(name)} | ${automatic === true ? 'none' : escapeMarkdown(editedBy ?? agent)} | ${filesTotal} | +${added} -${removed} | ${commit?.slice(0, 9)} | ${escapeMarkdown(result)} |`;
 }
 
 function checkLine({ check, status, passed }: work.VerdictSummary): string {
   const tests = passed === 0 ? '' : ` (${passed} ${passed === 1 ? 'test' : 'tests'} passed)`;
-  return `- ${cell(check)}: ${STATUSES[status] ?? status}${tests}`;
+  return `- ${escapeMarkdown(check)}: ${STATUSES[status] ?? status}${tests}`;
 }
 
 function reasonText({ kind, detail }: work.ReviewReason): string {
   return `${kind}: ${detail}`;
 }
 
-function notesOf(task: Task): string[] {
+function taskNotes(task: Task): string[] {
   const accepted = new Set(task.accepted?.map(reasonText));
-  const flags = (winnerOf(task)?.flagged ?? []).map(reasonText).filter((flag) => !accepted.has(flag));
+  const flags = (landedAttempt(task)?.flagged ?? []).map(reasonText).filter((flag) => !accepted.has(flag));
   const { files = [], filesTotal = 0 } = task.regenerated ?? {};
   const more = filesTotal > FILES_SHOWN ? ` and ${filesTotal - FILES_SHOWN} more` : '';
   return filesTotal === 0 ? flags : [...flags, `regenerated: ${files.slice(0, FILES_SHOWN).join(', ')}${more}`];
 }
 
-function rejectionsOf({ spec, attempts }: Task): string[] {
+function formatRejections({ spec, attempts }: Task): string[] {
   return attempts.flatMap(({ agent, violations }) =>
     violations.slice(0, VIOLATIONS_SHOWN).map(({ rule, detail }, at) => {
       const more = at === VIOLATIONS_SHOWN - 1 ? violations.length - VIOLATIONS_SHOWN : 0;
-      return `- ${cell(spec.id)} by ${cell(agent)}: ${rule}: ${cell(shortened(detail, 300))}${more > 0 ? ` (and ${more} more)` : ''}`;
+      return `- ${escapeMarkdown(spec.id)} by ${escapeMarkdown(agent)}: ${rule}: ${escapeMarkdown(shortened(detail, 300))}${more > 0 ? ` (and ${more} more)` : ''}`;
     }),
   );
 }
@@ -142,7 +142,7 @@ function fenced(whole: string): string {
 }
 
 /** Escapes text for a Markdown table or list, so that it forms no markup, HTML or link, and mentions no person or issue. */
-export function cell(text: string): string {
+export function escapeMarkdown(text: string): string {
   return oneLine(text)
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')

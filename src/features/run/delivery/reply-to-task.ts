@@ -6,8 +6,8 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
-import { currentTask, hasReply, whyNoReply } from '../core/conversation.ts';
-import { personOf, sendSigned, wellFormed } from './signed-commands.ts';
+import { currentTask, hasReply, replyRejectionReason } from '../core/conversation.ts';
+import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
 import type { LiveRun, Replied, ReplyOptions, RunView, TaskCheckout } from '../types.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
@@ -30,7 +30,7 @@ export function replyToTask(
   message: string,
   options: ReplyOptions,
 ): Promise<Outcome<Replied>> {
-  return outcomeOf(async () => {
+  return catchProblem(async () => {
     const id = checkedId(options.id ?? randomUUID());
     const text = wellFormed(message).trim();
     if (text.length > work.REPLY_CHARS_MAX)
@@ -39,7 +39,7 @@ export function replyToTask(
         `the reply has ${text.length} characters; the limit is ${work.REPLY_CHARS_MAX}`,
         'shorten it, or point to a file',
       );
-    const by = await personOf(site.repository, options.by);
+    const by = await resolvePersonName(site.repository, options.by);
     let edits: Awaited<ReturnType<typeof collectEdits>> = null;
     let resumed: LiveRun | null = null;
     for (let tries = 0; tries < TRIES_MAX; tries++) {
@@ -61,9 +61,9 @@ export function replyToTask(
           `skein reply ${run} ${task} -m TEXT`,
         );
       const reply = { run, task, id, by, text, ...(edits === null ? {} : { edit: edits.edit }) };
-      const why = whyNoReply(view.run, view.tasks.length, current, reply);
+      const why = replyRejectionReason(view.run, view.tasks.length, current, reply);
       if (why !== null) throw failure('refused', why, `skein status ${run}`);
-      const opened: LiveRun | null = await handOver(site, reply, live);
+      const opened: LiveRun | null = await deliverReply(site, reply, live);
       resumed ??= opened;
     }
     throw failure('refused', `run ${run} did not take the reply`, `skein status ${run}`);
@@ -71,7 +71,7 @@ export function replyToTask(
 }
 
 export function openTask(site: Omit<ReplySite, 'resume'>, task: string): Promise<Outcome<TaskCheckout>> {
-  return outcomeOf(async () => {
+  return catchProblem(async () => {
     const { view } = unwrap(await site.read());
     return openCheckout(site, view.run, findTask(view, task));
   });
@@ -88,7 +88,7 @@ export function checkedId(id: string): string {
 }
 
 /** Makes one attempt to deliver a reply. Returns the run if it had to be resumed, and otherwise null. */
-export async function handOver(site: ReplySite, reply: work.Reply, live: boolean): Promise<LiveRun | null> {
+export async function deliverReply(site: ReplySite, reply: work.Reply, live: boolean): Promise<LiveRun | null> {
   if (live) return send(site, reply).then(() => null);
   const opened = await site.resume(reply);
   // If another reply resumed the run in the meantime, this is no error and the caller retries.
@@ -112,7 +112,7 @@ export function findTask({ run, tasks }: RunView, id: string): work.TaskRecord {
 }
 
 /** Runs an operation, and converts a thrown `ProblemError` to a failed outcome. */
-export async function outcomeOf<T>(operation: () => Promise<T>): Promise<Outcome<T>> {
+export async function catchProblem<T>(operation: () => Promise<T>): Promise<Outcome<T>> {
   try {
     return { ok: true, value: await operation() };
   } catch (error) {

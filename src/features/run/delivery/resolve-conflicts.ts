@@ -19,30 +19,30 @@ const POLL_MS = 500;
  */
 export type Resolver = (commit: string, what: string, task?: string) => Promise<RunView>;
 
-export function resolverOf(site: ReplySite, run: string, options: ResolveOptions): Resolver {
+export function createConflictResolver(site: ReplySite, run: string, options: ResolveOptions): Resolver {
   return async (commit, what, preferred) => {
     const before = unwrap(await site.read());
     const named = preferred === undefined ? undefined : currentTask(before.view.tasks, preferred);
     const current = named?.cancelledBy === undefined ? named : undefined;
     const task = current?.spec.id;
-    const inTheWay =
+    const blockingTask =
       before.view.tasks.find((one) => one.merge !== undefined && needsPerson(one)) ??
       (current?.state !== 'landed' && current?.merge === undefined ? current : undefined) ??
       // Resuming the run would also continue these tasks, and spend money on them.
       before.view.tasks.find((one) => !before.live && one.merge === undefined && (one.state === 'ready' || isBusy(one)));
-    if (inTheWay !== undefined) throw unfinished(before.view.run, inTheWay);
+    if (blockingTask !== undefined) throw unfinishedTaskError(before.view.run, blockingTask);
     const { resumed } = unwrap(await mergeIntoRun(site, run, commit, { ...options, ...(task === undefined ? {} : { task }) }));
-    const isMeant = ({ merge, merges = [] }: work.TaskRecord): boolean =>
+    const mergesCommit = ({ merge, merges = [] }: work.TaskRecord): boolean =>
       [merge, ...merges].some((one) => one?.commit === commit);
     if (resumed !== null || before.live)
       options.onResolve?.(`merging ${what} into run ${run}; an agent resolves any conflict: skein status ${run}`);
     await resumed?.ended;
     for (;;) {
       const { view, live } = unwrap(await site.read());
-      const merging = view.tasks.findLast(isMeant);
+      const merging = view.tasks.findLast(mergesCommit);
       if (merging === undefined || (merging.state === 'landed' && merging.merge?.commit === commit)) return view;
       if (!live || needsPerson(merging) || (isOver(merging.state) && merging.state !== 'landed'))
-        throw unfinished(view.run, merging);
+        throw unfinishedTaskError(view.run, merging);
       await sleep(POLL_MS);
     }
   };
@@ -52,7 +52,7 @@ function needsPerson({ state }: work.TaskRecord): boolean {
   return state === 'held' || state === 'needs-input';
 }
 
-function unfinished({ spec: { run }, reason, detail: why }: work.RunRecord, { spec, state, detail }: work.TaskRecord): Error {
+function unfinishedTaskError({ spec: { run }, reason, detail: why }: work.RunRecord, { spec, state, detail }: work.TaskRecord): Error {
   const [name, task] = [`task ${spec.id}`, `${run} ${shellWord(spec.id)}`];
   if (state === 'held') return failure('refused', `${name} needs review: ${detail}`, `skein review ${task}`);
   if (state === 'needs-input') return failure('refused', `${name} needs input: ${detail}`, `skein reply ${task} -m TEXT`);

@@ -1,6 +1,6 @@
 import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
-import { placesOf } from '../../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { reviewRun, type ReviewSite } from './review-run.ts';
 import type { RunView } from '../types.ts';
 
@@ -16,7 +16,7 @@ it.each([
 ] as const)('does not report a decision to %s that another one overtook', async (decision, after) => {
   const site = {
     repository: tmpdir(),
-    places: placesOf(tmpdir()),
+    places: repositoryPlaces(tmpdir()),
     read: async () => ({ ok: true, value: { view: viewOf('held', {}), live: false } }),
     open: async () => ({ ok: true, value: { ended: Promise.resolve(after) } }),
   } as unknown as ReviewSite;

@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { personOf, sendSigned, wellFormed } from './signed-commands.ts';
+import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LiveRun, ReviewDecision, RunView } from '../types.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -22,33 +22,33 @@ export interface ReviewSite {
 }
 
 /** Resolves with the run's state once the decision has taken effect: an approved change has landed or failed its checks. */
-export async function reviewRun(site: ReviewSite, run: string, wish: ReviewDecision): Promise<Outcome<RunView>> {
+export async function reviewRun(site: ReviewSite, run: string, request: ReviewDecision): Promise<Outcome<RunView>> {
   const before = await site.read();
   if (!before.ok) return before;
-  const asked = await reviewOf(site.repository, before.value.view, wish);
-  if (!asked.ok) return asked;
-  const review = asked.value;
-  const { step, fence } = taskOf(before.value.view, wish.task)!;
+  const built = await buildReview(site.repository, before.value.view, request);
+  if (!built.ok) return built;
+  const review = built.value;
+  const { step, fence } = findTaskRecord(before.value.view, request.task)!;
   /**
    * The number of the session (`sittings`) that received the decision. A session that is just ending ignores it, so it is sent to
    * the next one too.
    */
-  let sent: number | null = null;
+  let sentInSession: number | null = null;
   for (let state = before; ;) {
     const { view, live } = state.value;
-    const task = taskOf(view, wish.task)!;
+    const task = findTaskRecord(view, request.task)!;
     // If an approved change is held again, its step number has advanced.
-    const taken = task.state !== 'held' || task.step !== step;
-    if (taken && (!live || task.landing === null)) return confirmed(view, review, fence);
+    const isApplied = task.state !== 'held' || task.step !== step;
+    if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, fence);
     if (!live) {
-      const ended = await reopened(site, view, review);
-      return ended.ok ? confirmed(ended.value, review, fence) : ended;
+      const ended = await decideByReopening(site, view, review);
+      return ended.ok ? confirmDecision(ended.value, review, fence) : ended;
     }
-    if (!taken && sent !== view.run.sittings) {
+    if (!isApplied && sentInSession !== view.run.sittings) {
       const reply = await sendSigned(site.places, 'review', review);
       if (reply.kind === 'no-answer') return refuse('refused', reply.detail, [], `skein status ${run}`);
       if (reply.kind === 'answer' && !reply.answer.ok) return refuse('refused', reply.answer.detail, [], `skein status ${run}`);
-      if (reply.kind === 'answer') sent = view.run.sittings;
+      if (reply.kind === 'answer') sentInSession = view.run.sittings;
     }
     await sleep(POLL_MS);
     const next = await site.read();
@@ -58,8 +58,8 @@ export async function reviewRun(site: ReviewSite, run: string, wish: ReviewDecis
 }
 
 /** Checks that this decision was the one recorded. The run ignores it if another person decided first. */
-function confirmed(view: RunView, { run, task, decision, comment }: work.Review, fence: number): Outcome<RunView> {
-  const { state, attempts } = taskOf(view, task)!;
+function confirmDecision(view: RunView, { run, task, decision, comment }: work.Review, fence: number): Outcome<RunView> {
+  const { state, attempts } = findTaskRecord(view, task)!;
   const { approval, violations } = attempts.find((attempt) => attempt.fence === fence)!;
   const rejection = violations.find(({ rule }) => rule === 'rejected-in-review');
   const recorded =
@@ -68,28 +68,28 @@ function confirmed(view: RunView, { run, task, decision, comment }: work.Review,
   return refuse('refused', `another decision about task ${task} came first; the task is now ${state}`, [], `skein status ${run}`);
 }
 
-async function reopened(site: ReviewSite, view: RunView, review: work.Review): Promise<Outcome<RunView>> {
+async function decideByReopening(site: ReviewSite, view: RunView, review: work.Review): Promise<Outcome<RunView>> {
   const { phase } = view.run;
   if (phase !== 'stopped' && phase !== 'finished') {
     const next = `skein resume ${review.run}, then ${review.decision} it`;
     return refuse('refused', `run ${review.run} was interrupted, and opening it would restart its agents`, [], next);
   }
-  const policy = (await import('../../../platform/policy/policy.ts')).policyOnRecord(site.repository);
+  const policy = (await import('../../../platform/policy/policy.ts')).activePolicyReference(site.repository);
   const live = await site.open(view, { ...review, reopen: true, ...(policy === null ? {} : { policy }) });
   return live.ok ? { ok: true, value: await live.value.ended } : live;
 }
 
-async function reviewOf(repository: string, view: RunView, wish: ReviewDecision): Promise<Outcome<work.Review>> {
+async function buildReview(repository: string, view: RunView, request: ReviewDecision): Promise<Outcome<work.Review>> {
   const { run } = view.run.spec;
-  const { decision } = wish;
-  const comment = wellFormed(wish.comment ?? '');
-  const task = taskOf(view, wish.task);
-  if (task === undefined) return refuse('usage', `run ${run} has no task ${wish.task}`, [], `skein review ${run}`);
+  const { decision } = request;
+  const comment = wellFormed(request.comment ?? '');
+  const task = findTaskRecord(view, request.task);
+  if (task === undefined) return refuse('usage', `run ${run} has no task ${request.task}`, [], `skein review ${run}`);
   if (task.state !== 'held')
-    return refuse('refused', `task ${wish.task} does not need review: it is ${task.state}`, [], `skein review ${run}`);
+    return refuse('refused', `task ${request.task} does not need review: it is ${task.state}`, [], `skein review ${run}`);
   const change = task.attempts.at(-1)!.change!;
-  if (wish.change !== undefined && (wish.change.length < 7 || !change.startsWith(wish.change))) {
-    const what = `task ${wish.task} holds the change ${change.slice(0, 12)}, not ${wish.change}`;
+  if (request.change !== undefined && (request.change.length < 7 || !change.startsWith(request.change))) {
+    const what = `task ${request.task} holds the change ${change.slice(0, 12)}, not ${request.change}`;
     return refuse('refused', what, [], `skein review ${run}`);
   }
   if (decision === 'reject' && comment.trim() === '')
@@ -101,10 +101,10 @@ async function reviewOf(repository: string, view: RunView, wish: ReviewDecision)
     );
   if (comment.length > COMMENT_MAX)
     return refuse('usage', `the reason has ${comment.length} characters; the limit is ${COMMENT_MAX}`, [], 'shorten it');
-  const by = await personOf(repository, wish.by);
-  return { ok: true, value: { run, task: wish.task, change, decision, comment, by, reopen: false } };
+  const by = await resolvePersonName(repository, request.by);
+  return { ok: true, value: { run, task: request.task, change, decision, comment, by, reopen: false } };
 }
 
-function taskOf({ tasks }: RunView, id: string): work.TaskRecord | undefined {
+function findTaskRecord({ tasks }: RunView, id: string): work.TaskRecord | undefined {
   return tasks.find(({ spec }) => spec.id === id);
 }

@@ -10,33 +10,33 @@ import type { Places } from '../../../runtime/embedded/index.ts';
 import { callHost, type HostReply } from '../../../runtime/embedded/control/host-file.ts';
 import { asUser } from './as-user.ts';
 
-const HOST_ANSWERS_MS = 30_000;
+const HOST_TIMEOUT_MS = 30_000;
 const NAME_MAX = 200;
 
-export type SignedVerb = 'review' | 'add-task' | 'cancel-task' | 'delivery' | 'outward' | 'reply';
-interface OfRun {
+export type SignedCommand = 'review' | 'add-task' | 'cancel-task' | 'delivery' | 'outward' | 'reply';
+interface RunCommand {
   readonly run: string;
 }
 
 /** Sends a signed command. An answer means that the run has durably handled it, although it may have ignored it. */
-export async function sendSigned(places: Places, verb: SignedVerb, data: OfRun): Promise<HostReply> {
-  return callHost(places.hostFile(data.run), { verb, [verb]: data, proof: await proofOf(places, verb, data) }, HOST_ANSWERS_MS);
+export async function sendSigned(places: Places, verb: SignedCommand, data: RunCommand): Promise<HostReply> {
+  return callHost(places.hostFile(data.run), { verb, [verb]: data, proof: await signCommand(places, verb, data) }, HOST_TIMEOUT_MS);
 }
 
-export async function isProven(places: Places, verb: SignedVerb, data: OfRun, proof: unknown): Promise<boolean> {
-  const [expected, given] = [Buffer.from(await proofOf(places, verb, data)), Buffer.from(String(proof))];
+export async function hasValidSignature(places: Places, command: SignedCommand, data: RunCommand, proof: unknown): Promise<boolean> {
+  const [expected, given] = [Buffer.from(await signCommand(places, command, data)), Buffer.from(String(proof))];
   return expected.length === given.length && timingSafeEqual(expected, given);
 }
 
-async function proofOf(places: Places, verb: SignedVerb, data: OfRun): Promise<string> {
+async function signCommand(places: Places, command: SignedCommand, data: RunCommand): Promise<string> {
   const key = await readFile(join(places.runDirectory(data.run), 'host.key'));
   return createHmac('sha256', key)
-    .update(`${verb} ${JSON.stringify(data)}`)
+    .update(`${command} ${JSON.stringify(data)}`)
     .digest('hex');
 }
 
 /** Returns the person's name for the ledger: the given one, or else git's committer, or else the login name. */
-export async function personOf(repository: string, given = ''): Promise<string> {
+export async function resolvePersonName(repository: string, given = ''): Promise<string> {
   if (given !== '') return wellFormed(given.slice(0, NAME_MAX));
   const ident = await asUser(repository, ['git', 'var', 'GIT_COMMITTER_IDENT']);
   const [name] = /^.+>/.exec(ident.stdout.toString()) ?? [];

@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
+import { buildCommit, writeCommit } from '../adapters/repository/commits.ts';
 import { mergeTrees, runtimeGit } from '../adapters/repository/compose.ts';
 import { taskSlug } from '../adapters/repository/names.ts';
 import type { GitIo } from '../adapters/index.ts';
@@ -32,7 +32,7 @@ export interface Edits {
 
 /** Creates the checkout, or updates an existing one if it has no new edits. */
 export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<TaskCheckout> {
-  const { path, ref } = placeOf(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
+  const { path, ref } = checkoutLocation(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
   const { commit } = latestWork(run, task);
   if (existsSync(path)) {
     if ((await editedTree(path, ref)) !== null) return { path, hasEdits: true };
@@ -49,12 +49,12 @@ export async function openCheckout(site: CheckoutSite, run: work.RunRecord, task
  */
 export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task: work.TaskRecord): Promise<Edits | null> {
   const { io, repository, places } = site;
-  const { path, ref } = placeOf(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
+  const { path, ref } = checkoutLocation(site, run.spec.run, taskSlug(task.follows ?? task.spec.id));
   const tree = existsSync(path) ? await editedTree(path, ref) : null;
   if (tree === null) return null;
   const options = await runtimeGit(io, places, { run: run.spec.run, repository });
   const commit = (content: string, parent: string): Promise<string> =>
-    writeCommit(options.objects, commitOf({ tree: content, parent, message: 'edits\n', author: 'agent', time: 0 }));
+    writeCommit(options.objects, buildCommit({ tree: content, parent, message: 'edits\n', author: 'agent', time: 0 }));
   const opened = await git(repository, 'rev-parse', '--verify', ref);
   const [edited, latest] = [await commit(tree, opened), latestWork(run, task)];
   const merged = await mergeTrees(io, options, { base: opened, onto: latest.commit, change: edited });
@@ -73,23 +73,23 @@ export async function collectEdits(site: CheckoutSite, run: work.RunRecord, task
 
 /** Returns the paths of the run's checkouts that have unsubmitted edits. */
 export async function editedCheckouts(site: CheckoutSite, run: string): Promise<string[]> {
-  const all = await checkoutsOf(site, run);
+  const all = await listCheckouts(site, run);
   const trees = await Promise.all(all.map(({ path, ref }) => editedTree(path, ref).catch(() => 'unknown')));
   return all.flatMap(({ path }, i) => (trees[i] === null ? [] : [path]));
 }
 
 export async function removeCheckouts(site: CheckoutSite, run: string): Promise<void> {
-  for (const { path } of await checkoutsOf(site, run))
+  for (const { path } of await listCheckouts(site, run))
     await asUser(site.repository, ['git', 'worktree', 'remove', '--force', path]);
-  await rm(placeOf(site, run, '').path, { recursive: true, force: true });
+  await rm(checkoutLocation(site, run, '').path, { recursive: true, force: true });
 }
 
-async function checkoutsOf(site: CheckoutSite, run: string): Promise<ReturnType<typeof placeOf>[]> {
-  const { path } = placeOf(site, run, '');
-  return existsSync(path) ? (await readdir(path)).map((slug) => placeOf(site, run, slug)) : [];
+async function listCheckouts(site: CheckoutSite, run: string): Promise<ReturnType<typeof checkoutLocation>[]> {
+  const { path } = checkoutLocation(site, run, '');
+  return existsSync(path) ? (await readdir(path)).map((slug) => checkoutLocation(site, run, slug)) : [];
 }
 
-function placeOf({ places }: CheckoutSite, run: string, slug: string): { readonly path: string; readonly ref: string } {
+function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): { readonly path: string; readonly ref: string } {
   return { path: join(places.home, 'checkouts', run, slug), ref: `refs/skein/${run}/${slug}/checkout` };
 }
 
@@ -124,8 +124,8 @@ function git(cwd: string, ...args: readonly string[]): Promise<string> {
 
 /** Runs git with the user's filters but without hooks, because the checkout contains unreviewed files that an agent wrote. */
 async function gitWith(variables: readonly string[], cwd: string, args: readonly string[]): Promise<string> {
-  const own = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
-  const { exitCode, stdout, stderr } = await asUser(cwd, ['env', ...own, 'git', '-c', 'core.hooksPath=/dev/null', ...args]);
+  const envArguments = ['-u', 'GIT_DIR', '-u', 'GIT_WORK_TREE', '-u', 'GIT_INDEX_FILE', ...variables];
+  const { exitCode, stdout, stderr } = await asUser(cwd, ['env', ...envArguments, 'git', '-c', 'core.hooksPath=/dev/null', ...args]);
   if (exitCode !== 0) throw failure('refused', `git ${args[0]} failed in ${cwd}`, '', [stderr.toString().trim()]);
   return stdout.toString().trim();
 }

@@ -9,16 +9,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import { watchRun } from '../../../platform/halt/halt-watch.ts';
 import type { Problem } from '../../../platform/types.ts';
-import { ActivityError, type ActivityIo, InterruptedError, makeHome, placesOf } from '../../../runtime/embedded/index.ts';
+import { ActivityError, type ActivityIo, InterruptedError, createStateDirectory, repositoryPlaces } from '../../../runtime/embedded/index.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
 import { agentScopes } from '../core/held.ts';
-import { interruptedSpending, spendingOf, wordsOfEnding } from '../core/outcomes.ts';
+import { interruptedSpending, agentSpending, describeAgentFailure } from '../core/outcomes.ts';
 import { RateLimits } from '../core/rate-limits.ts';
 import type { Prepared } from '../types.ts';
-import { forgetKilled, forgetRun, openUnrecordedRun, type UnrecordedRun } from '../unrecorded-run.ts';
+import { removeOrphanedRuns, removeUnrecordedRun, openUnrecordedRun, type UnrecordedRun } from '../unrecorded-run.ts';
 import { PassedSecrets } from '../workspace/passed-secrets.ts';
 import { type Output, readDraft, type Spec, writeOutput } from './files.ts';
-import { draftFileOf, draftingText, judgeDraft, SPEC_FILE, type Verdict } from './instructions.ts';
+import { draftFileName, draftingText, validateDraft, SPEC_FILE, type Verdict } from './instructions.ts';
 import { describeLimit, DraftSpending } from './spending.ts';
 import type { DraftOptions, PlanDraft } from './types.ts';
 
@@ -44,7 +44,7 @@ class Drafting {
   readonly #agent: work.AgentSpec;
   readonly #spending: DraftSpending;
   readonly #deadline: number;
-  readonly #keptAt: string;
+  readonly #draftPath: string;
   readonly #abort = new AbortController();
   /** Why no further attempt may start. */
   #stopped: Problem | null = null;
@@ -55,24 +55,24 @@ class Drafting {
 
   constructor(job: DraftJob) {
     const { run, prepared, output } = job;
-    const places = placesOf(prepared.repository);
+    const places = repositoryPlaces(prepared.repository);
     this.#job = job;
     this.#agent = prepared.agents[0]!;
     this.#spending = new DraftSpending(run, this.#agent, prepared.limits, places.money);
-    const own = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
-    this.#deadline = Date.now() + Math.min(prepared.limits.wallTime, own);
-    this.#keptAt = join(places.home, 'drafts', `${run}.${output.format}`);
+    const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
+    this.#deadline = Date.now() + Math.min(prepared.limits.wallTime, agentWallTime);
+    this.#draftPath = join(places.home, 'drafts', `${run}.${output.format}`);
   }
 
   async run(): Promise<PlanDraft> {
-    const ended = await this.#supervised();
+    const ended = await this.#runSupervised();
     const problem = 'kind' in ended ? ended : await this.#deliver(ended.text);
     const valid = problem === null ? (ended as Valid) : null;
     const { spent, unknown, tokens } = this.#spending;
     return {
       problem,
       file: valid === null ? null : this.#job.output.path,
-      kept: valid === null && this.#isKept ? this.#keptAt : null,
+      kept: valid === null && this.#isKept ? this.#draftPath : null,
       tasks: valid?.tasks.map(({ id, title, needs, claims, checks }) => ({ id, title, needs, claims, checks })) ?? [],
       notes: valid?.notes ?? [],
       agent: this.#agent.name,
@@ -82,18 +82,18 @@ class Drafting {
     };
   }
 
-  async #supervised(): Promise<Valid | Problem> {
+  async #runSupervised(): Promise<Valid | Problem> {
     const { run, prepared, signal } = this.#job;
     const { repository, limits, passEnv, access, agents } = prepared;
-    const places = placesOf(repository);
+    const places = repositoryPlaces(repository);
     const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
     const stop = async (what: string, isImmediate: boolean, next: string): Promise<void> => {
       this.#stopped ??= { kind: 'policy', what, details: [], next };
       if (isImmediate) this.#abort.abort();
     };
     const interrupt = (): void => void stop('drafting was interrupted', true, 'repeat the command to start again');
-    makeHome(places.home);
-    await forgetKilled(repository, DRAFT_PREFIX);
+    createStateDirectory(places.home);
+    await removeOrphanedRuns(repository, DRAFT_PREFIX);
     const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
       drain: (why) => stop(`drafting was stopped: ${why}`, false, 'skein halt --list'),
       kill: (why) => stop(`drafting was stopped: ${why}`, true, 'skein halt --list'),
@@ -122,7 +122,7 @@ class Drafting {
       await watching.close();
       await host?.close();
       await this.#spending.close();
-      await forgetRun(repository, run);
+      await removeUnrecordedRun(repository, run);
     }
   }
 
@@ -130,7 +130,7 @@ class Drafting {
     const { run, prepared, spec, output, onAttempt } = this.#job;
     const { repository, base, sandbox, limits } = prepared;
     const io: ActivityIo = { ...shared, signal: this.#abort.signal, idempotencyKey: run };
-    const name = draftFileOf(output.format);
+    const name = draftFileName(output.format);
     const text = draftingText(spec.text, output.format, prepared.checks.map(({ command }) => command)); // prettier-ignore
     const task: work.TaskSpec = { ...prepared.tasks[0]!, text, claims: [name] };
     const { path: workspace } = await table['work.workspace'](
@@ -165,22 +165,22 @@ class Drafting {
         budget: budget.value,
         sandbox,
       };
-      const result = await this.#charged(() => table['work.agent'](payload, io), budget.value).catch(async (error: unknown) => {
-        await this.#judge(join(workspace, name)); // saves what an interrupted agent has written
+      const result = await this.#runAndCharge(() => table['work.agent'](payload, io), budget.value).catch(async (error: unknown) => {
+        await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
         throw error;
       });
       session = result.session;
-      const verdict = await this.#judge(join(workspace, name));
+      const verdict = await this.#validateDraft(join(workspace, name));
       const fatal = this.#fatalProblem(result);
       if (fatal !== null) return fatal;
       if (result.provider !== undefined) {
-        const until = rateLimits.refused(agent.name, result.provider.retryAfterMs, Date.now()) ?? Infinity;
+        const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Date.now()) ?? Infinity;
         if (until >= this.#deadline) return providerProblem(agent.name, result.provider);
         await sleep(until - Date.now(), undefined, { signal: io.signal });
         continue;
       }
       // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
-      const failure = wordsOfEnding(result, run).split('\n')[0]!;
+      const failure = describeAgentFailure(result, run).split('\n')[0]!;
       if (failure === '' && verdict.ok) return verdict;
       errors = verdict.ok || failure !== '' ? [failure] : verdict.errors;
       failures.push(errors.join('\n'));
@@ -194,12 +194,12 @@ class Drafting {
     return { ...(this.#stopped ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
   }
 
-  async #charged(attempt: () => Promise<work.AgentResult>, budget: number | null): Promise<work.AgentResult> {
+  async #runAndCharge(attempt: () => Promise<work.AgentResult>, budget: number | null): Promise<work.AgentResult> {
     this.#usage = null;
     await this.#spending.record(null);
     try {
       const result = await attempt();
-      this.#spending.charge(spendingOf(result));
+      this.#spending.charge(agentSpending(result));
       return result;
     } catch (error) {
       const neverStarted = error instanceof ActivityError && !(error instanceof InterruptedError);
@@ -209,16 +209,16 @@ class Drafting {
   }
 
   /** Validates the draft, and saves a copy whether or not it is valid. */
-  async #judge(path: string): Promise<Valid | (Verdict & { readonly ok: false })> {
+  async #validateDraft(path: string): Promise<Valid | (Verdict & { readonly ok: false })> {
     const draft = await readDraft(path);
     if ('error' in draft) return { ok: false, errors: [draft.error] };
     const { passEnv, agents } = this.#job.prepared;
     const text = new PassedSecrets(passEnv, agents).mask(draft.text);
-    await mkdir(dirname(this.#keptAt), { recursive: true });
-    await writeAtomic(this.#keptAt, text);
+    await mkdir(dirname(this.#draftPath), { recursive: true });
+    await writeAtomic(this.#draftPath, text);
     this.#isKept = true;
     if (text !== draft.text) return { ok: false, errors: ['the draft contains a secret from the environment; remove it'] };
-    const verdict = await judgeDraft(text, this.#job.output.format);
+    const verdict = await validateDraft(text, this.#job.output.format);
     return verdict.ok ? { ...verdict, text } : verdict;
   }
 
@@ -256,7 +256,7 @@ class Drafting {
       const what = `the draft is valid, but the task file cannot be written: ${(error as Error).message}`;
       return { kind: 'missing', what, details: [], next: 'copy the kept draft to where you want it' };
     }
-    await rm(this.#keptAt, { force: true });
+    await rm(this.#draftPath, { force: true });
     return null;
   }
 }

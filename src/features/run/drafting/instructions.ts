@@ -32,7 +32,7 @@ const EXAMPLES: Readonly<Record<DraftFormat, string>> = {
 ]`,
 };
 
-export function draftFileOf(format: DraftFormat): string {
+export function draftFileName(format: DraftFormat): string {
   return `skein-tasks.${format}`;
 }
 
@@ -48,7 +48,7 @@ export function draftingText(spec: string, format: DraftFormat, checks: readonly
     'Use no other attributes.',
   ];
   return [
-    `Read the repository as far as you need, and write the task list to the file ${draftFileOf(format)}. Do not implement anything. If the file exists, it is your earlier draft: correct it.`,
+    `Read the repository as far as you need, and write the task list to the file ${draftFileName(format)}. Do not implement anything. If the file exists, it is your earlier draft: correct it.`,
     rules.map((rule) => `- ${rule}`).join('\n'),
     `The file has this form:\n\n${EXAMPLES[format]}`,
     Buffer.byteLength(spec) > INLINE_BYTES_MAX
@@ -62,8 +62,8 @@ export type Verdict =
   | { readonly ok: false; readonly errors: readonly string[] };
 
 /** Validates a draft. It must be a task file that `skein run` accepts, without the attributes that only the user may set. */
-export async function judgeDraft(text: string, format: DraftFormat): Promise<Verdict> {
-  const name = draftFileOf(format);
+export async function validateDraft(text: string, format: DraftFormat): Promise<Verdict> {
+  const name = draftFileName(format);
   // Require a checkbox. The parser also accepts plain lines, and would turn an agent's apology into a task.
   if (format === 'md' && !/^\s*(?:[-*+]|\d+[.)])\s+\[ \]/m.test(text))
     return { ok: false, errors: [`${name} has no open task; start each task with "- [ ] "`] };

@@ -1,10 +1,10 @@
 /** Tracks what an agent's attempts at drafting a task file have used, and applies a run's limits and the daily budget to them. */
 import type { work } from '../../../core/contracts/index.ts';
-import { allot, type Attempted, usedUp, wordsOfOver } from '../../../core/budget/allowance.ts';
+import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '../../../core/budget/allowance.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { Spending } from '../core/outcomes.ts';
-import { recordUnrecorded } from '../daily-budget.ts';
+import { recordStandaloneSpending } from '../daily-budget.ts';
 
 export class DraftSpending {
   /** In millionths of a USD. */
@@ -14,17 +14,17 @@ export class DraftSpending {
   unknown = 0;
   /** Whether a part of `spent` was estimated. */
   isEstimate = false;
-  readonly #attempts: Attempted['attempts'][number][] = [];
+  readonly #attempts: TaskUsage['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
-  readonly #book: string;
+  readonly #budgetPath: string;
   #hasEntry: boolean;
 
-  /** `book` is the path of the daily budget's store. */
-  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, book: string) {
+  /** `budgetPath` is the path of the daily budget's store. */
+  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, budgetPath: string) {
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
-    this.#book = book;
+    this.#budgetPath = budgetPath;
     this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may be reserved
   }
 
@@ -40,7 +40,7 @@ export class DraftSpending {
       );
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
     const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
-    const over = allotted.kind === 'over' ? allotted.over : usedUp(spender, name);
+    const over = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
     if (over !== null) return refuse('policy', describeLimit(over), [], '');
     return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
   }
@@ -71,7 +71,7 @@ export class DraftSpending {
   async #write(spent: number, open: number): Promise<void> {
     if (spent === 0 && !this.#hasEntry) return;
     this.#hasEntry = true;
-    await recordUnrecorded(this.#book, this.#spec.run, spent, open);
+    await recordStandaloneSpending(this.#budgetPath, this.#spec.run, spent, open);
   }
 }
 
@@ -79,7 +79,7 @@ export class DraftSpending {
  * Describes a limit that was reached. Drafting runs one agent at a time, so an attempt's share is reported as the whole limit.
  */
 export function describeLimit({ share, ...over }: work.Over): string {
-  return wordsOfOver(share === true ? { ...over, scope: 'run' } : over, over.who, {
+  return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, over.who, {
     all: 'the draft',
     again: 'the same command and',
   });

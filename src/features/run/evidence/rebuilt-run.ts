@@ -7,8 +7,8 @@ import { canonicalJson } from '../../../core/kernel/index.ts';
 import { work } from '../../../core/contracts/index.ts';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/index.ts';
-import { hasSecret, newAttempt, newProbe, newRun, newTask, recordedResult, withAttempt } from '../core/index.ts';
-import { bodyOf, hashOfOutcome, type Logs } from './records.ts';
+import { hasSecret, newAttempt, newProbe, newRun, newTask, trimProbeResult, withAttempt } from '../core/index.ts';
+import { parseEntryBody, hashOfOutcome, type Logs } from './records.ts';
 import type { RunView } from '../types.ts';
 
 const FILES_IN_RECORD = 50;
@@ -17,15 +17,15 @@ const FILES_IN_RECORD = 50;
  * Returns the rebuilt records, or null for a fork, whose ledger lacks its earlier history. It uses only those parts of `view`
  * that `unfounded` verifies against the ledger.
  */
-export function rebuiltRun(view: RunView, { entries, lives }: Logs): readonly StoredWrite[] | null {
+export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
-  for (const { input } of lives.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs)))
+  for (const { input } of sessions.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs)))
     if (input.kind === 'activity' && input.outcome.status === 'done')
       outcomes.set(hashOfOutcome(input.outcome), input.outcome.value);
-  const state = new Rebuilt(view);
+  const state = new RunRebuilder(view);
   for (const entry of entries) {
     const { kind, time } = decodeLedgerHeader(entry.header)!;
-    const body = bodyOf(entry) as Body;
+    const body = parseEntryBody(entry) as Body;
     if (kind === 'config' && body.forked !== undefined) return null;
     if (kind === 'activity.outcome') state.onOutcome(body.key, outcomes.get(body.outcome));
     else state.onEntry(kind, body, time);
@@ -54,7 +54,7 @@ type Body = Readonly<{
   accepted?: readonly work.ReviewReason[];
 }>;
 
-class Rebuilt {
+class RunRebuilder {
   readonly #view: RunView;
   readonly #tasks = new Map<string, work.TaskRecord>();
   readonly #probes: Map<string, work.ProbeRecord>;
@@ -91,7 +91,7 @@ class Rebuilt {
       for (const { spec } of this.#view.tasks.filter(named)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
     if (kind === 'decision' && body.probe !== undefined) {
       const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
-      const done = { state: 'done', fence, endedAt: time, result: result === undefined ? null : recordedResult(result) } as const;
+      const done = { state: 'done', fence, endedAt: time, result: result === undefined ? null : trimProbeResult(result) } as const;
       this.#probes.set(body.probe, { ...this.#probes.get(body.probe)!, ...done, tasks: tasks as readonly string[] });
     }
     const task = this.#tasks.get(body.task ?? '');

@@ -4,7 +4,7 @@
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/index.ts';
 import * as work from '../../../core/contracts/work.ts';
-import type { JournaledLife, LedgerEntry } from '../../../core/ports/index.ts';
+import type { JournaledIncarnation, LedgerEntry } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { readEntries } from '../../../runtime/embedded/store/entries.ts';
 import { readJournal } from '../../../runtime/embedded/store/journal.ts';
@@ -13,15 +13,15 @@ import type { Outcome } from '../../../platform/types.ts';
 
 export interface Logs {
   readonly entries: readonly LedgerEntry[];
-  readonly lives: readonly JournaledLife[];
+  readonly lives: readonly JournaledIncarnation[];
 }
 
-export function logsIn(path: string): Logs {
+export function readRunLogs(path: string): Logs {
   return { entries: readEntries(path), lives: readJournal(path) };
 }
 
 /** Parses an entry's body. Returns an empty object if it was erased or is not a JSON object. */
-export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>> {
+export function parseEntryBody({ body }: LedgerEntry): Readonly<Record<string, unknown>> {
   if (body === null) return {};
   try {
     const value: unknown = JSON.parse(Buffer.from(body).toString());
@@ -32,15 +32,15 @@ export function bodyOf({ body }: LedgerEntry): Readonly<Record<string, unknown>>
 }
 
 /** Whether this session was recorded by a version of Skein with other decision rules, according to the signed ledger. */
-export function isOfEarlierVersion(entries: readonly LedgerEntry[], sitting: number): boolean {
+export function isOfEarlierVersion(entries: readonly LedgerEntry[], session: number): boolean {
   return !entries.some((entry) => {
     const { kind, incarnation = 0 } = decodeLedgerHeader(entry.header) ?? {};
-    return kind === 'config' && incarnation <= sitting && bodyOf(entry)['rules'] === work.RULES_VERSION;
+    return kind === 'config' && incarnation <= session && parseEntryBody(entry)['rules'] === work.RULES_VERSION;
   });
 }
 
 /** Lists what is missing from the journal or contradicts the ledger, for all sessions or just the session `only`. */
-export function gapsOf(logs: Logs, only: number | null = null): readonly string[] {
+export function journalGaps(logs: Logs, only: number | null = null): readonly string[] {
   const lives = logs.lives.filter(({ incarnation }) => only === null || incarnation === only);
   /** For each session, the last commit that a ledger entry refers to. */
   const reached = new Map<number, number>();
@@ -54,8 +54,8 @@ export function gapsOf(logs: Logs, only: number | null = null): readonly string[
     ...unknown.map((incarnation) => `session ${incarnation} was not journaled`),
     ...lives.flatMap(({ incarnation, gaps, commits }) => {
       const [last, end] = [commits.at(-1)?.sequence ?? 0, reached.get(incarnation) ?? 0];
-      const cut = last < end ? [`commits ${last + 1} to ${end} are missing`] : [];
-      return [...gaps, ...cut].map((gap) => `session ${incarnation}: ${gap}`);
+      const truncated = last < end ? [`commits ${last + 1} to ${end} are missing`] : [];
+      return [...gaps, ...truncated].map((gap) => `session ${incarnation}: ${gap}`);
     }),
     ...changedOutcomes({ ...logs, lives }).map(({ detail }) => detail),
   ];
@@ -63,27 +63,27 @@ export function gapsOf(logs: Logs, only: number | null = null): readonly string[
 
 interface ChangedOutcome {
   readonly entry: number;
-  /** Identifies the outcome, in the format of `stepOf`. */
+  /** Identifies the outcome, in the format of `outcomeId`. */
   readonly step: string;
   readonly detail: string;
 }
 
 /** Returns the activities whose journaled outcome does not match its hash in the ledger. */
 export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutcome[] {
-  const told = new Map<string, Set<string>>(); // outcome hashes by session and commit
+  const journaledOutcomes = new Map<string, Set<string>>(); // outcome hashes by session and commit
   for (const { incarnation, commits } of lives)
     for (const { sequence, inputs } of commits) {
       const outcomes = inputs.flatMap(({ input }) =>
         input.kind === 'activity' ? `${input.key} ${hashOfOutcome(input.outcome)}` : [],
       );
-      told.set(`${incarnation}/${sequence}`, new Set(outcomes));
+      journaledOutcomes.set(`${incarnation}/${sequence}`, new Set(outcomes));
     }
   return entries.flatMap((entry) => {
     const { kind, incarnation, commit } = decodeLedgerHeader(entry.header) ?? {};
-    const { key, outcome } = (kind === 'activity.outcome' ? bodyOf(entry) : {}) as { key?: string; outcome?: string };
-    if (outcome === undefined || told.get(`${incarnation}/${commit}`)?.has(`${key} ${outcome}`) !== false) return [];
+    const { key, outcome } = (kind === 'activity.outcome' ? parseEntryBody(entry) : {}) as { key?: string; outcome?: string };
+    if (outcome === undefined || journaledOutcomes.get(`${incarnation}/${commit}`)?.has(`${key} ${outcome}`) !== false) return [];
     const detail = `the journaled outcome of ${key} does not match its hash in ledger entry ${entry.index}`;
-    return [{ entry: entry.index, step: stepOf(incarnation!, commit!, key!), detail }];
+    return [{ entry: entry.index, step: outcomeId(incarnation!, commit!, key!), detail }];
   });
 }
 
@@ -97,20 +97,20 @@ export function hashOfOutcome(outcome: unknown): string {
 }
 
 /** Returns the id that links an activity's outcome in the journal to its entry in the ledger. */
-export function stepOf(incarnation: number, commit: number, key: string): string {
+export function outcomeId(incarnation: number, commit: number, key: string): string {
   return `${incarnation}/${commit}/${key}`;
 }
 
 /**
- * Returns the refusal for a run whose data does not match its ledger. `verb` is the refused action, such as "forked", and
+ * Returns the refusal for a run whose data does not match its ledger. `action` is the refused action, such as "forked", and
  * `shownBy` the command that shows the details.
  */
-export function unsound(run: string, verb: string, details: readonly string[], shownBy = 'verify'): Outcome<never> {
-  const what = `run ${run} cannot be ${verb}: its stored data does not match its ledger`;
+export function refuseLedgerMismatch(run: string, action: string, details: readonly string[], shownBy = 'verify'): Outcome<never> {
+  const what = `run ${run} cannot be ${action}: its stored data does not match its ledger`;
   return refuse('refused', what, details.slice(0, 10), `skein ${shownBy} ${run}`);
 }
 
-export function uncovered(run: string, verb: string, gaps: readonly string[]): Outcome<never> {
-  const what = `run ${run} cannot be ${verb}: its journal is incomplete`;
+export function refuseIncompleteJournal(run: string, action: string, gaps: readonly string[]): Outcome<never> {
+  const what = `run ${run} cannot be ${action}: its journal is incomplete`;
   return refuse('missing', what, gaps.slice(0, 10), 'start the next run with --record to journal every input');
 }

@@ -1,9 +1,9 @@
 /** Entry point of the adapters that only runs use: checks, goal probes and the connection to remote workers. */
-export { probeActivity, type ProbeNeeds, sharedOf, vetActivity } from './probes/activities.ts';
-export { type Services, services } from './probes/services.ts';
-export { Neighbours } from './neighbours.ts';
+export { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './probes/activities.ts';
+export { type Services, createServices } from './probes/services.ts';
+export { ConcurrentRuns } from './neighbours.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './checks/detect.ts';
-export { MachineLine } from './machine-line.ts';
+export { MachineConnection } from './machine-line.ts';
 export { baselineActivity } from './checks/baseline.ts';
 export { checkActivity } from './checks/candidate.ts';
 export { Checks } from './checks/checker.ts';
@@ -15,14 +15,14 @@ export {
   type TreeOfRun,
   type Examined,
   inspectsFiles,
-  type Described,
+  type VerdictWithSpec,
   isSetAside,
-  testsIn,
+  testsInState,
   type Verdict,
   type CheckRules,
   runChecks,
 } from './checks/index.ts';
-export { type FileVersion, Trees } from './checks/mixed-trees.ts';
+export { type FileVersion, TreeEditor } from './checks/mixed-trees.ts';
 export {
   type ModuleGraph,
   narrow,

@@ -2,22 +2,22 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { Neighbours } from './neighbours.ts';
+import { ConcurrentRuns } from './neighbours.ts';
 import { socketHome } from '../../../runtime/embedded/places.ts';
-import { identityOf } from '../../../runtime/embedded/process-identity.ts';
+import { readProcessIdentity } from '../../../runtime/embedded/process-identity.ts';
 
 it('runs of one machine share its places, each has one, and the dead have none', () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-neighbours-'));
-  const parent = identityOf(process.ppid)!;
+  const parent = readProcessIdentity(process.ppid)!;
   writeFileSync(join(directory, `${parent.pid}.1`), parent.started);
   writeFileSync(join(directory, '1.1'), 'a process of another boot');
-  const own = new Neighbours(directory);
-  expect([own.count, own.shareOf(8), own.shareOf(1)]).toEqual([2, 4, 1]);
+  const own = new ConcurrentRuns(directory);
+  expect([own.count, own.fairShare(8), own.fairShare(1)]).toEqual([2, 4, 1]);
   expect(readdirSync(directory)).toHaveLength(2);
   own.leave();
   expect(readdirSync(directory)).toEqual([`${parent.pid}.1`]);
   rmSync(directory, { recursive: true });
-  const alone = new Neighbours(directory);
+  const alone = new ConcurrentRuns(directory);
   rmSync(directory, { recursive: true }); // as a cleaner of old files does
   expect(alone.count).toBe(1);
 });

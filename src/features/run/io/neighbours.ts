@@ -6,24 +6,24 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { socketHome } from '../../../runtime/embedded/places.ts';
-import { identityOf, ownIdentity } from '../../../runtime/embedded/process-identity.ts';
+import { readProcessIdentity, ownIdentity } from '../../../runtime/embedded/process-identity.ts';
 
-const LOOK_MS = 1_000;
-let entered = 0; // one process may have several runs
+const RECOUNT_MS = 1_000;
+let registrations = 0; // one process may have several runs
 
-export class Neighbours {
+export class ConcurrentRuns {
   readonly #directory: string;
-  readonly #own: string;
-  #lookedAt = -Infinity;
+  readonly #ownFile: string;
+  #countedAt = -Infinity;
   #count = 1;
 
   constructor(directory: string = join(socketHome(), 'runs')) {
     this.#directory = directory;
     const { pid, started } = ownIdentity();
-    this.#own = join(directory, `${pid}.${(entered += 1)}`);
+    this.#ownFile = join(directory, `${pid}.${(registrations += 1)}`);
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
-      writeFileSync(this.#own, started);
+      writeFileSync(this.#ownFile, started);
     } catch {
       // Other runs will not count this one, which is no reason to fail.
     }
@@ -31,19 +31,19 @@ export class Neighbours {
 
   /** The number of live runs, including this one. Files of dead processes are removed. */
   get count(): number {
-    if (performance.now() - this.#lookedAt < LOOK_MS) return this.#count;
-    this.#lookedAt = performance.now();
+    if (performance.now() - this.#countedAt < RECOUNT_MS) return this.#count;
+    this.#countedAt = performance.now();
     return (this.#count = Math.max(1, entries(this.#directory).filter(isLive).length));
   }
 
   /** Returns this run's even share of `all`, at least 1. */
-  shareOf(all: number): number {
+  fairShare(all: number): number {
     return Math.max(1, Math.floor(all / this.count));
   }
 
   leave(): void {
     try {
-      rmSync(this.#own, { force: true });
+      rmSync(this.#ownFile, { force: true });
     } catch {
       // The file and its directory were never created.
     }
@@ -61,7 +61,7 @@ function entries(directory: string): string[] {
 
 function isLive(path: string): boolean {
   try {
-    if (identityOf(Number.parseInt(basename(path), 10))?.started === readFileSync(path, 'utf8')) return true;
+    if (readProcessIdentity(Number.parseInt(basename(path), 10))?.started === readFileSync(path, 'utf8')) return true;
     rmSync(path, { force: true });
   } catch {
     // Another process removed the file.

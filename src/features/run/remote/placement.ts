@@ -9,7 +9,7 @@ import type { StagedAgents } from '../../../platform/halt/halt-watch.ts';
 import { haltId } from '../../../core/protocol/index.ts';
 import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../runtime/embedded/index.ts';
 import type { AskMemory } from '../adapters/agents/needs.ts';
-import { takePack } from '../adapters/index.ts';
+import { importPack } from '../adapters/index.ts';
 import type { WorkTable } from '../activities.ts';
 import type { OnUsage } from '../activity-options.ts';
 import { agentScopes } from '../core/held.ts';
@@ -24,7 +24,7 @@ const SLOT_POLL_MS = 100;
 const PREPARE_MS = 15_000;
 const PREPARE_FACTOR = 2;
 
-export interface Elsewhere {
+export interface PlacementOptions {
   readonly halts: HaltRegister;
   /** The run's halt scopes, in addition to `global`. */
   readonly scopes: readonly string[];
@@ -44,18 +44,18 @@ interface Clone {
 
 /**
  * Wraps the activities so that agents run wherever a slot is free. Remote machines are preferred, because this one also runs the
- * checks. `here` wraps the activities for local use.
+ * checks. `wrapLocal` wraps the activities for local use.
  */
-export function elsewhere(
+export function withRemoteAgents(
   table: WorkTable,
   machines: Machines | null,
-  { halts, scopes, limits, staged, onUsage, askMemory, onWait }: Elsewhere,
-  here: (table: WorkTable) => WorkTable,
+  { halts, scopes, limits, staged, onUsage, askMemory, onWait }: PlacementOptions,
+  wrapLocal: (table: WorkTable) => WorkTable,
 ): WorkTable {
-  const local = here(table);
+  const local = wrapLocal(table);
   if (machines === null) return local;
   const clones = new Map<string, Clone>();
-  const scopesOf = ({ agent }: work.AgentPayload): string[] => ['global', ...scopes, ...agentScopes(agent)];
+  const haltScopesFor = ({ agent }: work.AgentPayload): string[] => ['global', ...scopes, ...agentScopes(agent)];
 
   /** Runs the agent on a remote machine and applies its change to the local clone. Returns null if the attempt was stolen. */
   const runOn = async (
@@ -63,32 +63,32 @@ export function elsewhere(
     payload: work.AgentPayload,
     { request, ms }: Clone,
     io: ActivityIo,
-    hasThief: () => boolean,
+    hasIdleMachine: () => boolean,
   ): Promise<work.AgentResult | null> => {
     const halted = (): string => {
-      const [halt] = halts.read().inForce(scopesOf(payload));
+      const [halt] = halts.read().inForce(haltScopesFor(payload));
       return halt === undefined || !abortsWork(halt) ? '' : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
     };
     const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
-    const isStolen = (): boolean => performance.now() >= slowAt && hasThief();
+    const isStolen = (): boolean => performance.now() >= slowAt && hasIdleMachine();
     const recording: Promise<void>[] = [];
     // Drop the session id. The edits of an interrupted attempt stay on the remote machine, so its session cannot be resumed.
-    const used = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
-    const trying = machine.try({ workspace: request, agent: payload, limits }, io, {
+    const recordUsage = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
+    const remoteAttempt = machine.runAttempt({ workspace: request, agent: payload, limits }, io, {
       halted,
       isStolen,
-      onUsage: used,
+      onUsage: recordUsage,
       askMemory: (asked) => askMemory(payload, asked),
     });
-    const tried = await trying.catch(async (error: unknown) => {
+    const remoteResult = await remoteAttempt.catch(async (error: unknown) => {
       await Promise.all(recording);
       throw error;
     });
-    if (tried === null) return null;
-    const { body, done } = tried;
+    if (remoteResult === null) return null;
+    const { body, done } = remoteResult;
     const { result, change, violations, printed, transcript = 0 } = done;
     keepTranscript(payload, body.subarray(printed, printed + transcript));
-    await takePack(io, payload.repository, body.subarray(printed + transcript));
+    await importPack(io, payload.repository, body.subarray(printed + transcript));
     await table['work.workspace']({ ...request, from: change }, io);
     const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
     return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
@@ -102,27 +102,27 @@ export function elsewhere(
     const report = (why: string): Promise<void> => onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
     const slow = new Set<Machine>();
     const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
-    const isHalted = (): boolean => halts.read().inForce(scopesOf(payload)).length > 0;
-    const hasThief = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
-    for (let waits = false; ;) {
+    const isHalted = (): boolean => halts.read().inForce(haltScopesFor(payload)).length > 0;
+    const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
+    for (let isWaiting = false; ;) {
       io.signal.throwIfAborted();
       // While a halt is being lifted in stages, agents run only here, where the stages are enforced.
-      const isStaged = halts.read().stage(scopesOf(payload)).share < 100;
-      const machine = isStaged ? null : machines.free(waits ? new Set() : slow);
+      const isStaged = halts.read().stage(haltScopesFor(payload)).share < 100;
+      const machine = isStaged ? null : machines.free(isWaiting ? new Set() : slow);
       // A halt frees the slots of the agents that it stops. A waiting attempt must not take one, because it would be charged and
       // then stopped.
-      if ((machine === null && !isStaged && !hasLocalSlot()) || (waits && isHalted())) {
-        if (!waits) await report('waits for its turn: no machine has a free slot');
-        waits = true;
+      if ((machine === null && !isStaged && !hasLocalSlot()) || (isWaiting && isHalted())) {
+        if (!isWaiting) await report('waits for its turn: no machine has a free slot');
+        isWaiting = true;
         await sleep(SLOT_POLL_MS, undefined, { signal: io.signal });
-      } else if (waits) {
+      } else if (isWaiting) {
         await report(''); // another attempt may take the slot during this await, so loop and look again
-        waits = false;
+        isWaiting = false;
         slow.clear();
       } else if (machine === null) return local['work.agent'](payload, io);
       else {
         slow.add(machine);
-        const result = await runOn(machine, payload, clone, io, hasThief);
+        const result = await runOn(machine, payload, clone, io, hasIdleMachine);
         if (result !== null) return result;
       }
     }

@@ -16,8 +16,8 @@ import {
   type ControlRequest,
   InterruptedError,
 } from '../../../runtime/embedded/index.ts';
-import { packOf } from '../adapters/index.ts';
-import { MachineLine } from '../io/index.ts';
+import { createPack } from '../adapters/index.ts';
+import { MachineConnection } from '../io/index.ts';
 import { machineCommand } from '../prepare.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
@@ -26,7 +26,7 @@ import type { FromWorker, ToWorker } from './worker.ts';
 const CONNECT_MS = 60_000; // allows for `npx` and a login over a slow link
 const CLOSE_MS = 15_000;
 /** The delay before reconnecting, and how long a faulty machine gets no attempts. */
-const AGAIN_MS = 10_000;
+const RETRY_MS = 10_000;
 const WATCH_MS = 100; // how often a remote attempt is checked for halts and for an idle machine that steals it
 
 type Ended = FromWorker & { readonly do: 'done' | 'failed' };
@@ -40,14 +40,14 @@ interface Supervision {
   readonly askMemory: (request: ControlRequest) => Promise<ControlAnswer>;
 }
 
-interface Trying extends Pick<Supervision, 'onUsage' | 'askMemory'> {
+interface PendingAttempt extends Pick<Supervision, 'onUsage' | 'askMemory'> {
   readonly resolve: (ended: Ended, body: Buffer) => void;
   readonly reject: (error: Error) => void;
   readonly onReady: () => void;
 }
 
-interface Connected {
-  readonly line: MachineLine<ToWorker, FromWorker>;
+interface Connection {
+  readonly line: MachineConnection<ToWorker, FromWorker>;
   readonly stream: CommandStream;
   /** How many agents the worker can run at once. */
   readonly places: number;
@@ -60,13 +60,13 @@ export class Machine {
   readonly name: string;
   readonly #version: string;
   readonly #sandbox: work.RunSpec['sandbox'];
-  readonly #trying = new Map<number, Trying>();
-  #connected: Connected | null = null;
+  readonly #attempts = new Map<number, PendingAttempt>();
+  #connection: Connection | null = null;
   #next = 1;
-  #again: NodeJS.Timeout | undefined;
+  #reconnectTimer: NodeJS.Timeout | undefined;
   #isClosed = false;
   /** The machine gets no attempts until this time, because it was slow or failed. */
-  #restsUntil = 0;
+  #pausedUntil = 0;
 
   constructor(name: string, version: string, sandbox: work.RunSpec['sandbox']) {
     this.name = name;
@@ -75,91 +75,91 @@ export class Machine {
   }
 
   get places(): number {
-    return this.#connected?.places ?? 0;
+    return this.#connection?.places ?? 0;
   }
 
   get free(): number {
-    return performance.now() < this.#restsUntil ? 0 : this.places - this.#trying.size;
+    return performance.now() < this.#pausedUntil ? 0 : this.places - this.#attempts.size;
   }
 
   /** Connects to the worker. Rejects with an `ActivityError` that explains why it cannot be used. */
   async connect(): Promise<void> {
     const stream = commandStream(machineCommand(this.name));
     const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
-    const line = new MachineLine<ToWorker, FromWorker>(
+    const line = new MachineConnection<ToWorker, FromWorker>(
       stream.stream,
       (message, body) => {
         if (message.do === 'hello') return hello.resolve(message);
-        const trying = this.#trying.get(message.id);
-        if (message.do === 'ready') return trying?.onReady();
-        if (message.do === 'usage') return trying?.onUsage(message.usage);
+        const pending = this.#attempts.get(message.id);
+        if (message.do === 'ready') return pending?.onReady();
+        if (message.do === 'usage') return pending?.onUsage(message.usage);
         if (message.do === 'memory')
-          return void trying?.askMemory(message.request).then((answer) => line.say({ do: 'answer', call: message.call, answer }));
-        this.#trying.delete(message.id);
-        trying?.resolve(message, body);
+          return void pending?.askMemory(message.request).then((answer) => line.send({ do: 'answer', call: message.call, answer }));
+        this.#attempts.delete(message.id);
+        pending?.resolve(message, body);
       },
       (why) => {
         hello.reject(new Error(why));
         void stream.close();
-        if (this.#connected?.line === line) this.#lost(why);
+        if (this.#connection?.line === line) this.#onConnectionLost(why);
       },
     );
-    const late = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
+    const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
     try {
       const { version, places, sandbox, tips, confirms = false } = await hello.promise;
       if (version !== this.#version)
         throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
       if (this.#sandbox === 'full' && sandbox !== 'full')
         throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
-      this.#connected = { line, stream, places, tips: new Set(tips), confirms };
+      this.#connection = { line, stream, places, tips: new Set(tips), confirms };
       if (this.#isClosed) await this.close(); // closed while connecting
     } catch (cause) {
       line.close();
-      const said = await stream.close();
-      const why = `${(cause as Error).message}${said === '' ? '' : `: ${said}`}`;
+      const errorOutput = await stream.close();
+      const why = `${(cause as Error).message}${errorOutput === '' ? '' : `: ${errorOutput}`}`;
       throw new ActivityError(`${this.name} cannot be used: ${why}`, { retryable: true, cause });
     } finally {
-      clearTimeout(late);
+      clearTimeout(timeout);
     }
   }
 
   /** Handles a lost connection: interrupts its attempts, which the run retries on any machine, and schedules a reconnect. */
-  #lost(why: string): void {
-    this.#connected = null;
-    const left = [...this.#trying.values()];
-    this.#trying.clear();
+  #onConnectionLost(why: string): void {
+    this.#connection = null;
+    const left = [...this.#attempts.values()];
+    this.#attempts.clear();
     for (const { reject } of left) reject(new InterruptedError(`the connection to ${this.name} was lost: ${why}`));
     this.#reconnect();
   }
 
   #reconnect(): void {
     if (this.#isClosed) return;
-    this.#again = setTimeout(() => void this.connect().catch(() => this.#reconnect()), AGAIN_MS).unref();
+    this.#reconnectTimer = setTimeout(() => void this.connect().catch(() => this.#reconnect()), RETRY_MS).unref();
   }
 
   /**
    * Runs an attempt on the worker and returns its result, with the change as a git pack. Returns null if it was stolen before its
    * agent started.
    */
-  async try(
+  async runAttempt(
     { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
     io: ActivityIo,
     { halted, isStolen, onUsage, askMemory }: Supervision,
   ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
-    const { line, tips, confirms } = this.#connected!;
+    const { line, tips, confirms } = this.#connection!;
     const id = this.#next++;
     const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
     ended.promise.catch(() => {});
     let stage: 'packing' | 'preparing' | 'started' | 'stolen' = 'packing';
     let why = '';
-    const stop = (): void => line.say({ do: 'stop', id });
+    const stop = (): void => line.send({ do: 'stop', id });
     const onReady = (): void => {
       if (stage !== 'preparing') return;
       stage = 'started';
-      line.say({ do: 'go', id });
+      line.send({ do: 'go', id });
     };
     // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung machine gets no more work.
-    this.#trying.set(id, {
+    this.#attempts.set(id, {
       resolve: (message, body) => ended.resolve([message, body]),
       reject: ended.reject,
       onReady,
@@ -171,24 +171,24 @@ export class Machine {
       if ((why = halted()) !== '') return stop();
       if (stage !== 'preparing' || io.signal.aborted || !isStolen()) return;
       stage = 'stolen';
-      this.#restsUntil = performance.now() + AGAIN_MS;
+      this.#pausedUntil = performance.now() + RETRY_MS;
       stop();
       ended.resolve(null);
     }, WATCH_MS);
     try {
       const wanted = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
       const missing = wanted.filter((commit) => !tips.has(commit));
-      const packs = await Promise.all(missing.map((commit) => packOf(io, workspace.repository, commit, [...tips]))).catch(
+      const packs = await Promise.all(missing.map((commit) => createPack(io, workspace.repository, commit, [...tips]))).catch(
         (error: unknown) => {
-          this.#trying.delete(id);
+          this.#attempts.delete(id);
           throw error;
         },
       );
       for (const [i, pack] of packs.entries()) {
-        line.say({ do: 'keep' }, pack);
+        line.send({ do: 'keep' }, pack);
         tips.add(missing[i]!);
       }
-      line.say({ do: 'try', id, workspace, agent, limits, confirm: confirms });
+      line.send({ do: 'try', id, workspace, agent, limits, confirm: confirms });
       stage = confirms ? 'preparing' : 'started';
       io.signal.addEventListener('abort', stop, { once: true });
       if (io.signal.aborted || why !== '') stop();
@@ -196,7 +196,7 @@ export class Machine {
       if (message?.do === 'done') return { done: message, body: body! };
       for (const commit of missing) tips.delete(commit); // storing this commit may be what failed, so send it again next time
       if (message === undefined) return null;
-      if (message.interrupted && why === '' && !io.signal.aborted) this.#restsUntil = performance.now() + AGAIN_MS;
+      if (message.interrupted && why === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
       if (message.interrupted) throw new InterruptedError(why === '' ? message.detail : why);
       throw new ActivityError(`on ${this.name}: ${message.detail}`, message);
     } finally {
@@ -207,15 +207,15 @@ export class Machine {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    clearTimeout(this.#again);
-    this.#connected?.line.close();
-    if (this.#connected === null) return;
-    const { stream } = this.#connected;
-    this.#connected = null;
+    clearTimeout(this.#reconnectTimer);
+    this.#connection?.line.close();
+    if (this.#connection === null) return;
+    const { stream } = this.#connection;
+    this.#connection = null;
     stream.stream.writable.end(); // the worker then removes its clones and exits
-    const late = setTimeout(() => void stream.close(), CLOSE_MS);
+    const timeout = setTimeout(() => void stream.close(), CLOSE_MS);
     await stream.closed;
-    clearTimeout(late);
+    clearTimeout(timeout);
   }
 }
 

@@ -14,16 +14,16 @@ import {
   detectSandbox,
   direct,
   InterruptedError,
-  makeHome,
-  placesOf,
-  type TwoWay,
+  createStateDirectory,
+  repositoryPlaces,
+  type TwoWayStream,
 } from '../../../runtime/embedded/index.ts';
 import type { AskMemory } from '../adapters/agents/needs.ts';
-import { packOf, takePack, tipsOf } from '../adapters/index.ts';
-import { MachineLine } from '../io/index.ts';
+import { createPack, importPack, listTips } from '../adapters/index.ts';
+import { MachineConnection } from '../io/index.ts';
 import { AGENT_MEMORY_BYTES } from '../prepare.ts';
 import { takeTranscript } from '../transcripts.ts';
-import { forgetKilled, forgetRun, openUnrecordedRun } from '../unrecorded-run.ts';
+import { removeOrphanedRuns, removeUnrecordedRun, openUnrecordedRun } from '../unrecorded-run.ts';
 import type { OnUsage } from '../activity-options.ts';
 
 /** Messages from the run's machine to the worker. */
@@ -86,108 +86,108 @@ export type FromWorker =
 const PREFIX = 'for-'; // keeps these runs apart from the local, numbered ones
 
 /** Violations that only the worker can detect. The run's machine finds all others again in the change. */
-const SEEN_HERE: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
+const WORKER_ONLY_RULES: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
 /** Serves the run at the other end of `ends` until the connection closes. */
 export async function workFor(
   top: string,
-  ends: TwoWay,
+  ends: TwoWayStream,
   { version, passEnv }: { readonly version: string; readonly passEnv: readonly string[] },
 ): Promise<void> {
-  makeHome(placesOf(top).home);
-  await forgetKilled(top, PREFIX);
+  createStateDirectory(repositoryPlaces(top).home);
+  await removeOrphanedRuns(top, PREFIX);
   const sandbox = (await detectSandbox()).mode;
-  const tips = await tipsOf({ exec: direct }, top);
-  const at = new Map<number, AbortController>();
+  const tips = await listTips({ exec: direct }, top);
+  const aborters = new Map<number, AbortController>();
   /** Callbacks that release the attempts which are waiting for `go`, by id. */
   const confirmations = new Map<number, () => void>();
   const answers = new Map<number, (answer: ControlAnswer) => void>();
   let calls = 0;
-  const trying = new Set<Promise<void>>();
-  let kept: Promise<void> = Promise.resolve();
-  const gone = Promise.withResolvers<void>();
-  const line = new MachineLine<FromWorker, ToWorker>(
+  const running = new Set<Promise<void>>();
+  let packsStored: Promise<void> = Promise.resolve();
+  const disconnected = Promise.withResolvers<void>();
+  const line = new MachineConnection<FromWorker, ToWorker>(
     ends,
     (message, pack) => {
-      if (message.do === 'stop') return at.get(message.id)?.abort();
+      if (message.do === 'stop') return aborters.get(message.id)?.abort();
       if (message.do === 'go') return confirmations.get(message.id)?.();
       if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
       if (message.do === 'keep') {
-        kept = kept
+        packsStored = packsStored
           .catch(() => {}) // the attempt that needed that pack has failed, so it will be sent again
-          .then(() => takePack({ exec: direct }, top, pack));
-        return void kept.catch(() => {});
+          .then(() => importPack({ exec: direct }, top, pack));
+        return void packsStored.catch(() => {});
       }
       const stop = new AbortController();
-      at.set(message.id, stop);
-      const done = attempt(message, kept, stop.signal).finally(() => {
-        at.delete(message.id);
+      aborters.set(message.id, stop);
+      const done = attempt(message, packsStored, stop.signal).finally(() => {
+        aborters.delete(message.id);
         confirmations.delete(message.id);
-        trying.delete(done);
+        running.delete(done);
       });
-      trying.add(done);
+      running.add(done);
     },
-    () => gone.resolve(),
+    () => disconnected.resolve(),
   );
   const hosts = new Map<string, ReturnType<typeof openUnrecordedRun>>();
   /** The id of each running attempt, by its workspace. */
   const ids = new Map<string, number>();
   const onUsage: OnUsage = async ({ workspace }, usage) => {
     const id = ids.get(workspace);
-    if (id !== undefined) line.say({ do: 'usage', id, usage });
+    if (id !== undefined) line.send({ do: 'usage', id, usage });
   };
 
   const askMemory: AskMemory = async ({ workspace }, request) => {
     const [id, call] = [ids.get(workspace), (calls += 1)];
     if (id === undefined) return { ok: false, detail: 'the attempt has ended' };
     const answered = new Promise<ControlAnswer>((resolve) => answers.set(call, resolve));
-    line.say({ do: 'memory', id, call, request });
+    line.send({ do: 'memory', id, call, request });
     return answered.finally(() => answers.delete(call));
   };
 
-  const confirmed = async (id: number, signal: AbortSignal): Promise<void> => {
+  const waitForGo = async (id: number, signal: AbortSignal): Promise<void> => {
     const { promise, resolve } = Promise.withResolvers<void>();
     confirmations.set(id, resolve);
     signal.addEventListener('abort', () => resolve(), { once: true });
-    line.say({ do: 'ready', id });
+    line.send({ do: 'ready', id });
     if (!signal.aborted) await promise;
   };
 
   const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
     const { id, workspace, agent, limits } = message;
     // Runs from different repositories may have the same number, so include a hash of the path.
-    const from = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
-    const run = `${PREFIX}${from}-${workspace.run}`;
-    const here = { run, repository: top };
+    const origin = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
+    const run = `${PREFIX}${origin}-${workspace.run}`;
+    const localFields = { run, repository: top };
     try {
       let host = hosts.get(run);
       if (host === undefined) hosts.set(run, (host = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
-      const { table, io: always } = await host;
-      const io: ActivityIo = { ...always, signal, idempotencyKey: `${run}/${id}` };
+      const { table, io: sharedIo } = await host;
+      const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };
       await bases.catch((cause: Error) => {
         throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
       });
-      const { path } = await table['work.workspace']({ ...workspace, ...here }, io);
-      if (message.confirm === true) await confirmed(id, signal);
+      const { path } = await table['work.workspace']({ ...workspace, ...localFields }, io);
+      if (message.confirm === true) await waitForGo(id, signal);
       if (signal.aborted) {
         await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
         throw new InterruptedError('the attempt was stopped before its agent started');
       }
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
       ids.set(path, id);
-      const working = table['work.agent']({ ...agent, ...here, agent: { ...agent.agent, argv }, workspace: path }, io);
+      const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);
       const result = await working.finally(() => ids.delete(path));
-      const transcript = takeTranscript({ ...agent, ...here });
+      const transcript = takeTranscript({ ...agent, ...localFields });
       const { fence, base } = workspace;
       const taken = await table['work.take'](
-        { ...here, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
+        { ...localFields, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
         io,
       );
       if (taken === null) throw new InterruptedError('the workspace was removed before the change could be collected');
       const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
-      const change = await packOf(io, top, taken.commit, [base]);
-      const violations = taken.violations.filter(({ rule }) => SEEN_HERE.has(rule));
-      line.say(
+      const change = await createPack(io, top, taken.commit, [base]);
+      const violations = taken.violations.filter(({ rule }) => WORKER_ONLY_RULES.has(rule));
+      line.send(
         { do: 'done', id, result, change: taken.commit, violations, printed: printed.length, transcript: transcript.length },
         Buffer.concat([printed, transcript, change]),
       );
@@ -195,15 +195,15 @@ export async function workFor(
     } catch (error) {
       const detail = error instanceof Error ? error.message : String(error);
       const retryable = error instanceof ActivityError && error.retryable;
-      line.say({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
+      line.send({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
     }
   };
 
   const agents = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
-  line.say({ do: 'hello', version, places: agents, sandbox, tips, confirms: true });
-  await gone.promise;
-  for (const stop of at.values()) stop.abort();
+  line.send({ do: 'hello', version, places: agents, sandbox, tips, confirms: true });
+  await disconnected.promise;
+  for (const stop of aborters.values()) stop.abort();
   for (const host of hosts.values()) await (await host.catch(() => null))?.close();
-  await Promise.all(trying);
-  for (const run of hosts.keys()) await forgetRun(top, run);
+  await Promise.all(running);
+  for (const run of hosts.keys()) await removeUnrecordedRun(top, run);
 }

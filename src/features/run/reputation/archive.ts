@@ -6,21 +6,21 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { messageOf } from '../../../core/kernel/errors.ts';
+import { errorMessage } from '../../../core/kernel/errors.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { NewerFormatError } from '../../../runtime/embedded/format-version.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { EmptyStoreError, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
-import { viewOf } from '../projection.ts';
+import { viewFromRecords } from '../projection.ts';
 import type { RunView } from '../types.ts';
 
 const FORMAT = 1;
 /** How long extracts are kept. After a year, evidence has decayed to 0.02% of its weight. */
-export const KEPT_MS: number = 365 * 86_400_000;
+export const RETENTION_MS: number = 365 * 86_400_000;
 const EXTRACT_FILE = /^(\d{1,15})-[1-9]\d{0,8}\.json$/;
 
-export interface Found<T> {
+export interface ReadResult<T> {
   readonly items: readonly T[];
   /** One line for each file that was left out, with the cause. */
   readonly unreadable: readonly string[];
@@ -45,7 +45,7 @@ export function storeVersion(path: string): string {
  * Returns an extract of each run that still has a store, including live ones, oldest first. `extract` may throw on damaged
  * records.
  */
-export async function fromStores<T>(places: Places, extract: (view: RunView) => T): Promise<Found<T>> {
+export async function extractFromStores<T>(places: Places, extract: (view: RunView) => T): Promise<ReadResult<T>> {
   const names = await readdir(join(places.home, 'runs')).catch(() => [] as string[]);
   const runs = names.filter((name) => /^[1-9]\d{0,8}$/.test(name)).toSorted((a, b) => Number(a) - Number(b));
   const unreadable: string[] = [];
@@ -55,12 +55,12 @@ export async function fromStores<T>(places: Places, extract: (view: RunView) => 
     try {
       const key = `${places.store(run)} ${storeVersion(places.store(run))}`;
       const read = (): T[] =>
-        [viewOf(readStore(places.store(run)).records)].flatMap((view) => (view === null ? [] : [extract(view)]));
+        [viewFromRecords(readStore(places.store(run)).records)].flatMap((view) => (view === null ? [] : [extract(view)]));
       const found = (known?.get(key) as T[] | undefined) ?? read();
       now.set(key, found);
       return found;
     } catch (error) {
-      const cause = error instanceof StoreError ? error.message : `its records are damaged: ${messageOf(error)}`;
+      const cause = error instanceof StoreError ? error.message : `its records are damaged: ${errorMessage(error)}`;
       if (!(error instanceof EmptyStoreError) && existsSync(places.store(run))) unreadable.push(`run ${run}: ${cause}`);
       return [];
     }
@@ -76,10 +76,10 @@ export async function writeExtract(directory: string, run: string, at: number, e
 }
 
 /**
- * Reads the saved extracts, oldest first. Call it after `fromStores`, so that a run which is deleted in between is found by one
+ * Reads the saved extracts, oldest first. Call it after `extractFromStores`, so that a run which is deleted in between is found by one
  * of the two.
  */
-export async function readExtracts<T>(directory: string, isValid: (value: unknown) => value is T): Promise<Found<T>> {
+export async function readExtracts<T>(directory: string, isValid: (value: unknown) => value is T): Promise<ReadResult<T>> {
   return readRecords(directory, (name) => EXTRACT_FILE.test(name) && !isExpired(name, Date.now()), isValid);
 }
 
@@ -93,7 +93,7 @@ export async function readRecords<T>(
   directory: string,
   isWanted: (name: string) => boolean,
   isValid: (value: unknown) => value is T,
-): Promise<Found<T>> {
+): Promise<ReadResult<T>> {
   const [items, unreadable]: [T[], string[]] = [[], []];
   const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') unreadable.push(`${directory}: ${error.message}`);
@@ -108,12 +108,12 @@ export async function readRecords<T>(
       if (!isValid(value)) throw new Error('it is damaged');
       items.push(value);
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') unreadable.push(`${path}: ${messageOf(error)}`);
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') unreadable.push(`${path}: ${errorMessage(error)}`);
     }
   }
   return { items, unreadable };
 }
 
 function isExpired(name: string, now: number): boolean {
-  return Number(EXTRACT_FILE.exec(name)?.[1] ?? now) < now - KEPT_MS;
+  return Number(EXTRACT_FILE.exec(name)?.[1] ?? now) < now - RETENTION_MS;
 }

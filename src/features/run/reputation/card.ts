@@ -19,12 +19,12 @@ export function isCapability(label: unknown): boolean {
  * Hashes an agent's command or model, without its price, limits and card. Only a hash is stored, because a command line can
  * contain a secret and a reputation outlives its runs.
  */
-export function definitionOf({ spec, args }: Pick<AgentChoice, 'spec' | 'args'>): string {
+export function definitionHash({ spec, args }: Pick<AgentChoice, 'spec' | 'args'>): string {
   return sha256Hex(JSON.stringify([spec.replace(/^sh:/, '').trim(), ...args])).slice(0, 16);
 }
 
 /** Validates and returns the `card` field of the agent's spec, which is absent if the agent declares nothing. */
-export function cardOf({ name, capabilities = [], description = '' }: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
+export function buildAgentCard({ name, capabilities = [], description = '' }: AgentChoice): Outcome<Pick<work.AgentSpec, 'card'>> {
   const invalid = (what: string, next: string): Outcome<never> => refuse('usage', `agent ${name}: ${what}`, [], next);
   const labels = [...new Set(capabilities.map((label) => label.toLowerCase()))];
   const wrong = labels.find((label) => !isCapability(label));

@@ -18,13 +18,13 @@ export interface Credit {
 }
 
 /** The outcomes of valid changes: vetted and not rejected, even if a competing agent's change landed instead. */
-const SOUND: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
+const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
 /** The part of a task's value that a coalition of agents earns only to the extent that it also did the task's prerequisites. */
 const DEPENDENT_PART = 0.25;
 
 /** Returns the Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
 export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
-  const items = [task, ...prerequisites].map(closersOf);
+  const items = [task, ...prerequisites].map(agentsByItem);
   const agents = [...new Set(items.flat(2))];
   const [own, ...needed] = items.map((closers): Worth => {
     const alike = Map.groupBy(
@@ -42,13 +42,13 @@ export function taskShares(task: work.TaskRecord, prerequisites: readonly work.T
   return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
 }
 
-export function creditOf({ tasks }: Pick<RunView, 'tasks'>): Credit {
+export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
   const agents = new Map<string, number>();
   const items = new Map<string, number>();
   const player: number[] = [];
   const item: number[] = [];
   let unlisted = 0;
-  const numberIn = (known: Map<string, number>, name: string): number => {
+  const indexFor = (known: Map<string, number>, name: string): number => {
     const number = known.get(name) ?? known.size;
     known.set(name, number);
     return number;
@@ -58,12 +58,12 @@ export function creditOf({ tasks }: Pick<RunView, 'tasks'>): Credit {
     const closed = new Set(landed?.vet?.closed ?? []);
     unlisted += landed?.vet?.more ?? 0;
     for (const attempt of task.attempts) {
-      const agent = numberIn(agents, attempt.agent);
-      if (!SOUND.has(attempt.outcome) || attempt.vet === null) continue;
+      const agent = indexFor(agents, attempt.agent);
+      if (!VALID_OUTCOMES.has(attempt.outcome) || attempt.vet === null) continue;
       for (const name of attempt.vet.closed) {
         if (!closed.has(name)) continue;
         player.push(agent);
-        item.push(numberIn(items, name));
+        item.push(indexFor(items, name));
       }
     }
   }
@@ -81,10 +81,10 @@ export function creditOf({ tasks }: Pick<RunView, 'tasks'>): Credit {
  * Returns, for each item of a landed task, the agents that closed it. A task that lists no items counts as one, closed by the
  * landed change.
  */
-function closersOf({ attempts }: work.TaskRecord): string[][] {
+function agentsByItem({ attempts }: work.TaskRecord): string[][] {
   const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
   const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
   for (const { agent, outcome, vet } of attempts)
-    if (SOUND.has(outcome)) for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
+    if (VALID_OUTCOMES.has(outcome)) for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
   return closers.size === 0 ? [[landed.agent]] : [...closers.values()];
 }

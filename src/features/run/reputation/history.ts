@@ -1,10 +1,10 @@
 /** Reduces the records of a run to the history of its agents' attempts, from which reputations are computed. It does no I/O. */
 import type { work } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import { isOutage, verdictOf } from '../core/attempt-verdict.ts';
+import { isOutage, attemptVerdict } from '../core/attempt-verdict.ts';
 import { commitMessage } from '../core/landing/commit-message.ts';
 import type { RunView } from '../types.ts';
-import { definitionOf, isCapability } from './card.ts';
+import { definitionHash, isCapability } from './card.ts';
 import { taskShares } from './credit.ts';
 
 /** The history of one run. It is saved to a file when the run is deleted. */
@@ -61,7 +61,7 @@ interface Landed {
   readonly attempt: work.AttemptRecord;
 }
 
-export function historyOf({ run, tasks }: RunView): RunHistory {
+export function extractRunHistory({ run, tasks }: RunView): RunHistory {
   const landings = new Map(
     tasks.flatMap((task) => {
       const landed = task.attempts.find(({ outcome }) => outcome === 'landed');
@@ -72,7 +72,7 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
     const [tried, failed] = [new Set<string>(), new Set<string>()];
     return task.attempts.flatMap((attempt): AttemptHistory[] => {
       const { agent, outcome, cost } = attempt;
-      const verdict = isOutage(attempt) ? null : verdictOf(attempt);
+      const verdict = isOutage(attempt) ? null : attemptVerdict(attempt);
       if (verdict === null && outcome !== 'outscored') return [];
       const entry: AttemptHistory = {
         id: attemptId(run, task, attempt),
@@ -84,7 +84,7 @@ export function historyOf({ run, tasks }: RunView): RunHistory {
         after: [...failed].filter((other) => other !== agent),
         capabilities: task.spec.capabilities ?? [],
         cost,
-        ...(verdict === 'success' ? { landing: landingOf(run, task, attempt, landings) } : {}),
+        ...(verdict === 'success' ? { landing: describeLanding(run, task, attempt, landings) } : {}),
       };
       tried.add(agent);
       if (verdict === 'failure') failed.add(agent);
@@ -129,11 +129,11 @@ export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: w
 
 function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
   // Earlier versions recorded no definition. Derive it for a shell agent, because unrelated commands can share a default name.
-  const definition = recorded.definition ?? (kind === 'shell' ? definitionOf({ spec: argv.at(-1)!, args: [] }) : undefined);
+  const definition = recorded.definition ?? (kind === 'shell' ? definitionHash({ spec: argv.at(-1)!, args: [] }) : undefined);
   return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
 }
 
-function landingOf(
+function describeLanding(
   run: work.RunRecord,
   task: work.TaskRecord,
   attempt: work.AttemptRecord,
@@ -148,7 +148,7 @@ function landingOf(
     since: attempt.startedAt,
     shares: taskShares(
       task,
-      needed.flatMap((each) => (verdictOf(each.attempt) === 'success' ? each.task : [])),
+      needed.flatMap((each) => (attemptVerdict(each.attempt) === 'success' ? each.task : [])),
     ),
     builtOn: needed.map(({ id }) => id),
     ...repairedBy(task, attempt, landings, run.spec.base),
@@ -175,15 +175,15 @@ function repairedBy(
     landed.files.some((file) => file.path === path && file.added === added && file.removed === removed);
   if (causes.length === 0 || !causes.every(isOwnCheck) || !rejected.files.every(isKept)) return {};
   const touches = ({ files }: work.AttemptRecord, path: string): boolean => files.some((file) => file.path === path);
-  const endOf = ({ attempt }: Landed): number => attempt.endedAt ?? Infinity;
+  const endTime = ({ attempt }: Landed): number => attempt.endedAt ?? Infinity;
   const earlier = [...landings.values()]
-    .filter((each) => endOf(each) <= (rejected.endedAt ?? 0))
-    .toSorted((a, b) => endOf(b) - endOf(a));
-  const further = landed.files.filter(({ path }) => !touches(rejected, path));
+    .filter((each) => endTime(each) <= (rejected.endedAt ?? 0))
+    .toSorted((a, b) => endTime(b) - endTime(a));
+  const extraFiles = landed.files.filter(({ path }) => !touches(rejected, path));
   // If a further file only gained lines, that addition could be what made the checks pass.
-  if (further.some(({ removed }) => removed === 0)) return {};
-  const causers = further.map(({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id);
-  const ids = [...new Set(causers.filter((id) => id !== undefined))];
-  const paths = further.filter((_, i) => causers[i] === undefined).map(({ path }) => path);
+  if (extraFiles.some(({ removed }) => removed === 0)) return {};
+  const causingIds = extraFiles.map(({ path }) => earlier.find(({ attempt }) => touches(attempt, path))?.id);
+  const ids = [...new Set(causingIds.filter((id) => id !== undefined))];
+  const paths = extraFiles.filter((_, i) => causingIds[i] === undefined).map(({ path }) => path);
   return paths.length === 0 ? { repaired: ids } : { suspected: { base, paths, ids } };
 }

@@ -2,11 +2,11 @@
  * Merges the histories of runs into one list that has each attempt once, and decides which attempts belong to the same agent. It
  * does no I/O.
  */
-import { KEPT_MS } from './archive.ts';
+import { RETENTION_MS } from './archive.ts';
 import type { AttemptHistory, RecordedAgent, RunHistory } from './history.ts';
 import type { LandedChange } from './reverts.ts';
 
-/** An attempt whose agent fields are identities (see `identityOf`). `name` is the agent's plain name. */
+/** An attempt whose agent fields are identities (see `agentIdentity`). `name` is the agent's plain name. */
 export interface MergedAttempt extends AttemptHistory {
   readonly run: string;
   readonly name: string;
@@ -21,7 +21,7 @@ export interface MergeOptions {
 }
 
 /** Returns an agent's identity. The same name with another command or model is a different agent. */
-export function identityOf({ name, definition = '' }: Pick<RecordedAgent, 'name' | 'definition'>): string {
+export function agentIdentity({ name, definition = '' }: Pick<RecordedAgent, 'name' | 'definition'>): string {
   return `${definition} ${name}`;
 }
 
@@ -38,10 +38,10 @@ export function mergeHistories(
   const changes: LandedChange[] = [];
   for (const { run, agents, attempts: recorded } of runs) {
     const defined = new Map(agents.flatMap((agent) => (agent.definition === undefined ? [] : [[agent.name, agent] as const])));
-    const identity = (name: string): string => identityOf(defined.get(name) ?? firstDefined.get(name) ?? { name });
+    const identity = (name: string): string => agentIdentity(defined.get(name) ?? firstDefined.get(name) ?? { name });
     for (const attempt of recorded) {
       const { id, agent, at, after, landing } = attempt;
-      const counts = (name: string): boolean => at > Math.max(now - KEPT_MS, resets.get(name) ?? 0);
+      const counts = (name: string): boolean => at > Math.max(now - RETENTION_MS, resets.get(name) ?? 0);
       if (!counts(agent)) continue;
       const shares = landing?.shares.flatMap((each) => (counts(each.agent) ? [{ ...each, agent: identity(each.agent) }] : []));
       if (!attempts.has(id))

@@ -39,9 +39,9 @@ export async function withRepairs<A extends AttemptHistory>(
   for (const [i, attempt] of attempts.entries()) {
     if (attempt.landing?.suspected === undefined || changes.length === 0) continue;
     const { base, paths, ids } = attempt.landing.suspected;
-    const causers = new Set<string | null>(ids);
-    for (const path of paths) if (!causers.has(null)) causers.add(await lastChange(base, path));
-    if (!causers.has(null)) resolved[i] = { ...attempt, landing: { ...attempt.landing, repaired: [...causers] } };
+    const causingIds = new Set<string | null>(ids);
+    for (const path of paths) if (!causingIds.has(null)) causingIds.add(await lastChange(base, path));
+    if (!causingIds.has(null)) resolved[i] = { ...attempt, landing: { ...attempt.landing, repaired: [...causingIds] } };
   }
   return resolved;
 }

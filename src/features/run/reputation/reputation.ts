@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import { messageOf } from '../../../core/kernel/errors.ts';
+import { errorMessage } from '../../../core/kernel/errors.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
@@ -13,13 +13,13 @@ import type { Places } from '../../../runtime/embedded/places.ts';
 import type { GitIo } from '../adapters/repository/git.ts';
 import { withStandings } from '../core/standings.ts';
 import type { AgentChoice, RunView } from '../types.ts';
-import { fromStores, readExtracts, readRecords, writeExtract, writeRecord } from './archive.ts';
-import { cardOf, definitionOf } from './card.ts';
-import { attemptId, historyOf, isRunHistory, type RecordedAgent, type RunHistory } from './history.ts';
-import { identityOf, mergeHistories, type MergedAttempt } from './merge.ts';
+import { extractFromStores, readExtracts, readRecords, writeExtract, writeRecord } from './archive.ts';
+import { buildAgentCard, definitionHash } from './card.ts';
+import { attemptId, extractRunHistory, isRunHistory, type RecordedAgent, type RunHistory } from './history.ts';
+import { agentIdentity, mergeHistories, type MergedAttempt } from './merge.ts';
 import { withRepairs } from './repairs.ts';
 import { findReverts, type Revert } from './reverts.ts';
-import { newReputation, reputations, standingOf } from './score.ts';
+import { newReputation, reputations, toStanding } from './score.ts';
 import type { AgentList, AgentProfile } from './types.ts';
 
 export interface ReputationSite {
@@ -48,9 +48,9 @@ interface Evidence {
 export async function listAgents(site: ReputationSite, configured: readonly AgentChoice[]): Promise<Outcome<AgentList>> {
   const present: RecordedAgent[] = [];
   for (const choice of configured) {
-    const card = cardOf(choice);
+    const card = buildAgentCard(choice);
     if (!card.ok) return card;
-    present.push({ name: choice.name, attemptPrice: choice.attemptPrice, definition: definitionOf(choice), ...card.value });
+    present.push({ name: choice.name, attemptPrice: choice.attemptPrice, definition: definitionHash(choice), ...card.value });
   }
   const { runs, attempts, reverts, resets, unreadable } = await readEvidence(site, present);
   const recorded = runs.flatMap((run) => run.agents.filter(({ name }) => run.attempts.some(({ agent }) => agent === name)));
@@ -59,13 +59,13 @@ export async function listAgents(site: ReputationSite, configured: readonly Agen
     (agent): AgentProfile => {
       const { name, card, attemptPrice } = agent;
       const named = attempts.filter((attempt) => attempt.name === name);
-      const own = named.filter((attempt) => attempt.agent === identityOf(agent));
+      const own = named.filter((attempt) => attempt.agent === agentIdentity(agent));
       return {
         name,
         description: card?.description ?? '',
         capabilities: card?.capabilities ?? [],
         attemptPrice,
-        reputation: scores.get(identityOf(agent)) ?? newReputation(),
+        reputation: scores.get(agentIdentity(agent)) ?? newReputation(),
         reverts: own
           .flatMap(({ id, run, task }) => (reverts.has(id) ? [{ run, task, commit: reverts.get(id)!.commit }] : []))
           .toReversed(),
@@ -80,14 +80,14 @@ export async function listAgents(site: ReputationSite, configured: readonly Agen
 
 /** Returns the agents of a new run, each with its standing. */
 export async function withReputations(site: ReputationSite, agents: readonly work.AgentSpec[]): Promise<work.AgentSpec[]> {
-  return withStandings(agents, await standingsOf(site, agents));
+  return withStandings(agents, await loadStandings(site, agents));
 }
 
 /**
  * Returns the standings for a session that is about to start. `own` is the run being resumed. Its attempts are excluded, because
  * the run counts them itself.
  */
-export async function standingsOf(
+export async function loadStandings(
   site: ReputationSite,
   agents: readonly work.AgentSpec[],
   own?: RunView,
@@ -98,14 +98,14 @@ export async function standingsOf(
   const others = attempts.filter(({ id }) => !ownIds.has(id));
   const scores = reputations(others, reverts, Date.now());
   return agents.flatMap((agent) => {
-    const reputation = scores.get(identityOf(agent));
-    return reputation === undefined ? [] : [{ agent: agent.name, standing: standingOf(reputation) }];
+    const reputation = scores.get(agentIdentity(agent));
+    return reputation === undefined ? [] : [{ agent: agent.name, standing: toStanding(reputation) }];
   });
 }
 
 /** Saves a run's history. Call it before the run's records are removed. Rejects if the file cannot be written. */
 export async function keepHistory(places: Places, view: RunView): Promise<void> {
-  const history = historyOf(view);
+  const history = extractRunHistory(view);
   if (history.attempts.length === 0) return;
   const last = history.attempts.reduce((latest, { at }) => Math.max(latest, at), 0);
   await writeExtract(historyDirectory(places), history.run, last, history);
@@ -119,19 +119,19 @@ export async function resetAgent(site: ReputationSite, name: string): Promise<Ou
   try {
     await writeRecord(join(resetDirectory(site.places), `${sha256Hex(name).slice(0, 16)}.json`), { agent: name, at: Date.now() });
   } catch (error) {
-    return refuse('missing', `the reset could not be stored: ${messageOf(error)}`, [], 'fix the cause, then repeat the command');
+    return refuse('missing', `the reset could not be stored: ${errorMessage(error)}`, [], 'fix the cause, then repeat the command');
   }
   return { ok: true, value: { attempts: attempts.filter((attempt) => attempt.name === name).length } };
 }
 
 async function readEvidence(site: ReputationSite, present: readonly RecordedAgent[]): Promise<Evidence> {
   const { io, repository, hasGit, places } = site;
-  const stored = await fromStores(places, checkedHistoryOf);
-  const kept = await readExtracts(historyDirectory(places), isRunHistory);
-  const marks = await readRecords(resetDirectory(places), (name) => name.endsWith('.json'), isReset);
-  const unreadable = [...stored.unreadable, ...kept.unreadable, ...marks.unreadable];
-  const runs = [...kept.items, ...stored.items].toSorted((a, b) => a.startedAt - b.startedAt || Number(a.run) - Number(b.run));
-  const resets = new Map(marks.items.map(({ agent, at }) => [agent, at]));
+  const stored = await extractFromStores(places, validatedHistory);
+  const archived = await readExtracts(historyDirectory(places), isRunHistory);
+  const resetRecords = await readRecords(resetDirectory(places), (name) => name.endsWith('.json'), isReset);
+  const unreadable = [...stored.unreadable, ...archived.unreadable, ...resetRecords.unreadable];
+  const runs = [...archived.items, ...stored.items].toSorted((a, b) => a.startedAt - b.startedAt || Number(a.run) - Number(b.run));
+  const resets = new Map(resetRecords.items.map(({ agent, at }) => [agent, at]));
   const { attempts, changes } = mergeHistories(runs, { present, resets, now: Date.now() });
   const branches = [...new Set(runs.flatMap(({ baseBranch }) => baseBranch ?? []))];
   const reverts = await findReverts(io, repository, hasGit ? changes : [], branches).catch((error: unknown) => {
@@ -147,8 +147,8 @@ async function readEvidence(site: ReputationSite, present: readonly RecordedAgen
   return { runs, attempts: resolved, reverts, resets, unreadable };
 }
 
-function checkedHistoryOf(view: RunView): RunHistory {
-  const history = historyOf(view);
+function validatedHistory(view: RunView): RunHistory {
+  const history = extractRunHistory(view);
   if (!isRunHistory(history)) throw new Error('an attempt has an invalid field');
   return history;
 }

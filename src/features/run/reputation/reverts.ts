@@ -3,7 +3,7 @@
  * its commit id or by its `Skein-*` trailers, which survive a rebase, a cherry-pick and a squash.
  */
 import { type GitIo, git, type GitResult, gitOk, repositoryAt } from '../adapters/repository/git.ts';
-import { keysIn, type Logged, logOf } from '../adapters/repository/landing.ts';
+import { parseLandingKeys, type LoggedCommit, readLog } from '../adapters/repository/landing.ts';
 import type { Landing } from './history.ts';
 
 export interface LandedChange extends Landing {
@@ -49,7 +49,7 @@ export async function findReverts(
   if (tips.length === 0) return reverts;
   const since = changes.reduce((oldest, change) => Math.min(oldest, change.since), Infinity) - CLOCK_SKEW_MS;
   const greps = ['Skein-Task: ', 'This reverts commit ', '^Revert "'].map((pattern) => `--grep=${pattern}`);
-  const commits = await logOf(io, repository, ['--date-order', `--max-age=${Math.floor(since / 1000)}`, ...greps, ...tips]);
+  const commits = await readLog(io, repository, ['--date-order', `--max-age=${Math.floor(since / 1000)}`, ...greps, ...tips]);
   const history = new ChangeHistory(changes, (args) => git(io, args, { cwd: top, asUser: true }));
   for (const commit of commits) {
     // oxlint-disable-next-line no-await-in-loop -- a commit's effects depend on those of earlier commits
@@ -74,23 +74,23 @@ export class ChangeHistory {
   }
 
   /** Adds a commit and returns its effects. Commits must be added oldest first. */
-  async add(commit: Logged): Promise<Effects> {
+  async add(commit: LoggedCommit): Promise<Effects> {
     const effects: Effects = new Map(this.#byCommit.get(commit.commit));
-    for (const key of keysIn(commit.message)) {
+    for (const key of parseLandingKeys(commit.message)) {
       const change = this.#original(key, commit);
       if (change !== undefined) effects.set(change.id, true);
     }
     for (const [id, wasApplied] of await this.#reverted(commit)) effects.set(id, !wasApplied);
     if (effects.size === 0) return effects;
     this.#byCommit.set(commit.commit, effects);
-    this.#bySubject.set(subjectOf(commit), effects);
+    this.#bySubject.set(commitSubject(commit), effects);
     return effects;
   }
 
   /**
    * Finds the change with these trailers. Run numbers and task ids can repeat, so the author date or the subject must match too.
    */
-  #original(key: string, { authored, message }: Logged): LandedChange | undefined {
+  #original(key: string, { authored, message }: LoggedCommit): LandedChange | undefined {
     const at = Number(authored) * 1000;
     const earlier = (this.#byKey.get(key) ?? []).filter(({ since }) => since < at + ROUNDING_MS);
     const latest = earlier.toSorted((a, b) => a.since - b.since);
@@ -98,16 +98,16 @@ export class ChangeHistory {
   }
 
   /** Returns the combined effects of the commits that this one reverts. */
-  async #reverted(commit: Logged): Promise<Effects> {
+  async #reverted(commit: LoggedCommit): Promise<Effects> {
     const named = [...commit.message.matchAll(REVERTS)];
     const ranges = await Promise.all(
       named.map(async ([, target, mainline]) => (mainline === undefined ? [target!] : this.#commitsIn(`${mainline}..${target}`))),
     );
-    const known = ranges.flat().flatMap((target) => this.#effectsOf(target) ?? []);
+    const known = ranges.flat().flatMap((target) => this.#lookUpEffects(target) ?? []);
     if (known.length > 0) return new Map(known.flatMap((effects) => [...effects]));
     // Fall back to the subject, because a rebase leaves an outdated id in the message, and a hosting service may name the pull
     // request instead.
-    const [, subject = ''] = REVERT_SUBJECT.exec(subjectOf(commit)) ?? [];
+    const [, subject = ''] = REVERT_SUBJECT.exec(commitSubject(commit)) ?? [];
     const effects = this.#bySubject.get(subject);
     if (effects === undefined) return new Map();
     // If the named commit is in the history, it is an unrelated commit with the same subject.
@@ -122,7 +122,7 @@ export class ChangeHistory {
     return code === 0 ? out.split('\n').filter((commit) => commit !== '') : [];
   }
 
-  #effectsOf(commit: string): Effects | undefined {
+  #lookUpEffects(commit: string): Effects | undefined {
     if (commit.length >= 40) return this.#byCommit.get(commit);
     for (const [full, effects] of this.#byCommit) if (full.startsWith(commit)) return effects;
     return undefined;
@@ -130,6 +130,6 @@ export class ChangeHistory {
 }
 
 /** Returns a commit's subject, without the pull request number that a hosting service appends to a squash. */
-function subjectOf({ message }: Logged): string {
+function commitSubject({ message }: LoggedCommit): string {
   return message.split('\n', 1)[0]!.replace(/ \(#\d+\)$/, '');
 }

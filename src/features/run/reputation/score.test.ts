@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest';
 import { attempt, T0, task } from '../../../../test/surfaces/cli/fake.ts';
 import { work } from '../../../core/contracts/index.ts';
 import type { RunView } from '../types.ts';
-import { historyOf, isRunHistory } from './history.ts';
+import { extractRunHistory, isRunHistory } from './history.ts';
 import { mergeHistories } from './merge.ts';
-import { newReputation, reputations, standingOf } from './score.ts';
+import { newReputation, reputations, toStanding } from './score.ts';
 
 const DAY = 86_400_000;
 const NOW = T0 + 100_000;
@@ -15,7 +15,7 @@ function taskOf(id: string, attempts: Partial<work.AttemptRecord>[], needs: stri
 }
 
 function runOf(tasks: work.TaskRecord[], run = '1') {
-  return historyOf({ run: { startedAt: T0, spec: { run, agents: [] } }, tasks, probes: [] } as unknown as RunView);
+  return extractRunHistory({ run: { startedAt: T0, spec: { run, agents: [] } }, tasks, probes: [] } as unknown as RunView);
 }
 
 function scored(tasks: work.TaskRecord[], now = NOW) {
@@ -24,7 +24,7 @@ function scored(tasks: work.TaskRecord[], now = NOW) {
 
 describe('reputation', () => {
   it('starts at the standing that the contract names', () => {
-    expect(standingOf(newReputation())).toEqual(work.NEW_STANDING);
+    expect(toStanding(newReputation())).toEqual(work.NEW_STANDING);
   });
 
   it('does not blame an agent for the infrastructure', () => {
@@ -108,7 +108,7 @@ describe('reputation', () => {
 
   it('halves the evidence in 30 days, and keeps the number of landed changes', () => {
     const tasks = [taskOf('a', [{}]), taskOf('b', [failed])];
-    expect(standingOf(scored(tasks, NOW + 30 * DAY).claude!)).toMatchObject({ successes: 500, failures: 500, landed: 1 });
+    expect(toStanding(scored(tasks, NOW + 30 * DAY).claude!)).toMatchObject({ successes: 500, failures: 500, landed: 1 });
   });
 
   it('trusts an agent that others built on, until they have had to repair as much', () => {

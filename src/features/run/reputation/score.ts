@@ -12,7 +12,7 @@ import type { AgentReputation } from './types.ts';
 export const WEIGHTS: AgentReputation['parts'] = { accuracy: 0.5, contribution: 0.25, efficiency: 0.15, trust: 0.1 };
 export const HALF_LIFE_DAYS = 30;
 /** The weight of failing a task that another agent has already failed, and that is therefore probably hard. */
-const HARD_FAILURE = 0.25;
+const HARD_FAILURE_WEIGHT = 0.25;
 /** EigenTrust's restart probability. A high value limits how much trust a group can circulate among its members. */
 const RESTART = 0.5;
 const DAY_MS = 86_400_000;
@@ -46,23 +46,23 @@ export function reputations(
   reverts: ReadonlyMap<string, Revert>,
   now: number,
 ): ReadonlyMap<string, AgentReputation> {
-  const sums = summed(attempts, reverts, now);
-  const trust = trustOf(sums);
+  const sums = sumAttempts(attempts, reverts, now);
+  const trust = computeTrust(sums);
   const all = [...sums.values()];
   const landed = total(all, ({ priced }) => priced.landed);
   const usualCost = landed === 0 ? 0 : total(all, ({ priced }) => priced.cost) / landed;
-  return new Map([...sums].map(([agent, own]) => [agent, reputationOf(own, trust.get(agent)!, usualCost)]));
+  return new Map([...sums].map(([agent, agentSums]) => [agent, computeReputation(agentSums, trust.get(agent)!, usualCost)]));
 }
 
 export function newReputation(): AgentReputation {
-  return reputationOf(emptySums(), 0.5, 0);
+  return computeReputation(emptySums(), 0.5, 0);
 }
 
 /**
  * Converts a reputation to the integer form that a run stores. If there are too many capabilities, those with the least evidence
  * are dropped.
  */
-export function standingOf(reputation: AgentReputation): work.AgentStanding {
+export function toStanding(reputation: AgentReputation): work.AgentStanding {
   const { capabilities, meanCost, landed, reverted, parts, score } = reputation;
   const tally = ({ successes, failures }: Tally): Tally => ({
     successes: thousandths(successes),
@@ -79,9 +79,9 @@ export function standingOf(reputation: AgentReputation): work.AgentStanding {
   };
 }
 
-function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
+function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
   const sums = new Map<string, Sums>();
-  const of = (agent: string): Sums => sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
+  const sumsFor = (agent: string): Sums => sums.get(agent) ?? sums.set(agent, emptySums()).get(agent)!;
   // Decay in whole days, so that a score does not change between two commands.
   const weightAt = (at: number): number => 0.5 ** (Math.max(0, Math.floor((now - at) / DAY_MS)) / HALF_LIFE_DAYS);
   const authors = new Map(attempts.map(({ id, agent }) => [id, agent]));
@@ -89,50 +89,50 @@ function summed(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string
   const isFaulty = (id: string): boolean => reverts.has(id) || repaired.has(id);
   for (const attempt of attempts) {
     const { agent, verdict, isFirst, after, cost, landing } = attempt;
-    const [own, weight, revert] = [of(agent), weightAt(attempt.at), reverts.get(attempt.id)];
-    const stands = landing !== undefined && revert === undefined;
-    own.counts.attempts += 1;
-    if (isFirst) own.tasks += weight;
+    const [agentSums, weight, revert] = [sumsFor(agent), weightAt(attempt.at), reverts.get(attempt.id)];
+    const isStillLanded = landing !== undefined && revert === undefined;
+    agentSums.counts.attempts += 1;
+    if (isFirst) agentSums.tasks += weight;
     if (revert !== undefined) {
-      own.counts.reverted += 1;
-      count(own, attempt, 'failures', weightAt(revert.at));
+      agentSums.counts.reverted += 1;
+      count(agentSums, attempt, 'failures', weightAt(revert.at));
     } else if (repaired.has(attempt.id)) {
-      own.counts.repaired += 1;
-      count(own, attempt, 'failures', weight);
-    } else if (isFirst && verdict === 'success') count(own, attempt, 'successes', weight);
-    else if (isFirst && verdict === 'failure') count(own, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE : weight);
+      agentSums.counts.repaired += 1;
+      count(agentSums, attempt, 'failures', weight);
+    } else if (isFirst && verdict === 'success') count(agentSums, attempt, 'successes', weight);
+    else if (isFirst && verdict === 'failure') count(agentSums, attempt, 'failures', after.length > 0 ? weight * HARD_FAILURE_WEIGHT : weight);
     if (cost !== null) {
-      own.priced.cost += cost * weight;
-      own.priced.attempts += weight;
-      if (stands) own.priced.landed += weight;
+      agentSums.priced.cost += cost * weight;
+      agentSums.priced.attempts += weight;
+      if (isStillLanded) agentSums.priced.landed += weight;
     }
-    if (!stands) continue;
-    own.counts.landed += 1;
+    if (!isStillLanded) continue;
+    agentSums.counts.landed += 1;
     // The share of a faulty prerequisite goes to the agent that landed the task in spite of it.
     const atFault = new Set(landing.builtOn.filter(isFaulty).map((id) => authors.get(id)));
-    for (const { agent: other, share } of landing.shares) of(atFault.has(other) ? agent : other).shares += share * weight;
-    const rate = (other: string, by: number): void => void own.ratings.set(other, (own.ratings.get(other) ?? 0) + by * weight);
+    for (const { agent: other, share } of landing.shares) sumsFor(atFault.has(other) ? agent : other).shares += share * weight;
+    const rate = (other: string, by: number): void => void agentSums.ratings.set(other, (agentSums.ratings.get(other) ?? 0) + by * weight);
     for (const id of landing.builtOn) {
       const author = authors.get(id);
       if (author === undefined || author === agent || isFaulty(id)) continue;
       rate(author, 1);
-      of(author).counts.builtOn += 1;
+      sumsFor(author).counts.builtOn += 1;
     }
     for (const id of landing.repaired ?? []) if (authors.has(id)) rate(authors.get(id)!, -1);
     for (const other of after) {
       rate(other, -1);
-      of(other).counts.takenOver += 1;
+      sumsFor(other).counts.takenOver += 1;
     }
   }
   return sums;
 }
 
-function count(own: Sums, { capabilities }: AttemptHistory, field: keyof Tally, weight: number): void {
-  own[field] += weight;
+function count(agentSums: Sums, { capabilities }: AttemptHistory, field: keyof Tally, weight: number): void {
+  agentSums[field] += weight;
   for (const name of capabilities) {
-    const tally = own.capabilities.get(name) ?? { successes: 0, failures: 0 };
+    const tally = agentSums.capabilities.get(name) ?? { successes: 0, failures: 0 };
     tally[field] += weight;
-    own.capabilities.set(name, tally);
+    agentSums.capabilities.set(name, tally);
   }
 }
 
@@ -141,17 +141,17 @@ function count(own: Sums, { capabilities }: AttemptHistory, field: keyof Tally, 
  * and every agent rates them in return. The result is relative to the trust without ratings between agents, so that accuracy is
  * not counted twice.
  */
-function trustOf(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
+function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   const agents = [...sums.keys()];
   const checks = agents.length;
   const index = new Map(agents.map((agent, i) => [agent, i]));
   type Edge = readonly [from: number, to: number, value: number];
-  const verdicts = [...sums.values()].flatMap((own, i): Edge[] => [
-    [checks, i, accuracyOf(own)],
+  const verdicts = [...sums.values()].flatMap((agentSums, i): Edge[] => [
+    [checks, i, posteriorAccuracy(agentSums)],
     [i, checks, 1],
   ]);
-  const ratings = [...sums.values()].flatMap((own, i) =>
-    [...own.ratings].map(([other, value]): Edge => [i, index.get(other)!, Math.max(0, value)]),
+  const ratings = [...sums.values()].flatMap((agentSums, i) =>
+    [...agentSums.ratings].map(([other, value]): Edge => [i, index.get(other)!, Math.max(0, value)]),
   );
   const solve = (edges: readonly Edge[]): Float64Array => {
     const [from, to, value] = [edges.map(([i]) => i), edges.map(([, j]) => j), edges.map(([, , v]) => v)];
@@ -162,11 +162,11 @@ function trustOf(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
 }
 
 /** Combines the parts into a score. Each part has a prior of 0.5, so that a few attempts move it only a little. */
-function reputationOf(own: Sums, trust: number, usualCost: number): AgentReputation {
-  const { successes, failures, tasks, shares, priced, counts } = own;
+function computeReputation(agentSums: Sums, trust: number, usualCost: number): AgentReputation {
+  const { successes, failures, tasks, shares, priced, counts } = agentSums;
   const ownCost = (priced.cost + usualCost) / (priced.landed + 1);
   const parts = {
-    accuracy: accuracyOf(own),
+    accuracy: posteriorAccuracy(agentSums),
     contribution: Math.min(1, (shares + 1) / (tasks + 2)),
     efficiency: usualCost === 0 ? 0.5 : usualCost / (usualCost + ownCost),
     trust,
@@ -177,7 +177,7 @@ function reputationOf(own: Sums, trust: number, usualCost: number): AgentReputat
     parts,
     successes,
     failures,
-    capabilities: [...own.capabilities]
+    capabilities: [...agentSums.capabilities]
       .map(([name, tally]) => ({ name, ...tally }))
       .toSorted((a, b) => b.successes + b.failures - a.successes - a.failures || (a.name < b.name ? -1 : 1)),
     tasks,
@@ -189,7 +189,7 @@ function reputationOf(own: Sums, trust: number, usualCost: number): AgentReputat
 }
 
 /** Returns the mean of the Beta posterior with a uniform prior. */
-function accuracyOf({ successes, failures }: Tally): number {
+function posteriorAccuracy({ successes, failures }: Tally): number {
   return (successes + 1) / (successes + failures + 2);
 }
 
@@ -206,8 +206,8 @@ function emptySums(): Sums {
   };
 }
 
-function total<T>(items: readonly T[], valueOf: (item: T) => number): number {
-  return items.reduce((sum, item) => sum + valueOf(item), 0);
+function total<T>(items: readonly T[], getValue: (item: T) => number): number {
+  return items.reduce((sum, item) => sum + getValue(item), 0);
 }
 
 function thousandths(value: number): number {

@@ -23,7 +23,7 @@ const WRAPPER_LINE =
   /^(?:\s*$|> |\$ |npm (?:ERR!|error|warn)|\s*ELIFECYCLE|error Command failed|make(?:\[\d+\])?: |\s+at |\[.*\]$)/;
 const ERROR_LINE = /(?:error|exception)\b(?!\()|\bfail|\bnot ok\b|\bpanic|\bmissing\b|\bmust\b|\bcannot\b/i;
 
-export function failuresOf({ outcome, violations, failure }: work.AttemptRecord): readonly Failure[] {
+export function classifyFailures({ outcome, violations, failure }: work.AttemptRecord): readonly Failure[] {
   if (outcome !== 'refused' || violations.some(({ rule }) => rule === 'secret')) return [];
   const relevant = violations.filter(({ rule }) => !IGNORED.has(rule));
   const specific = relevant.filter(({ rule, detail }) => !UNSPECIFIC.has(rule) && !detail.endsWith(' more tests fail'));
@@ -34,7 +34,7 @@ export function failuresOf({ outcome, violations, failure }: work.AttemptRecord)
   const kinds = new Map<string, Failure>();
   for (const whole of messages) {
     const message = whole.replaceAll(/\s+/g, ' ').trim();
-    const kind = clip(normalised(clip(message, 2 * MESSAGE_MAX)), MESSAGE_MAX);
+    const kind = clip(normalizeFailureMessage(clip(message, 2 * MESSAGE_MAX)), MESSAGE_MAX);
     if (/\p{L}{2}/u.test(kind.replaceAll(/<\w+>/g, '')) && !kinds.has(kind)) kinds.set(kind, { kind, message });
   }
   return [...kinds.values()].slice(0, KINDS_MAX);
@@ -44,7 +44,7 @@ export function failuresOf({ outcome, violations, failure }: work.AttemptRecord)
  * Replaces names, paths and numbers with placeholders. Codes such as `TS2322` and `E501`, and rule names in parentheses or
  * brackets, are kept.
  */
-export function normalised(message: string): string {
+export function normalizeFailureMessage(message: string): string {
   return message
     .replaceAll(/(?<![\p{L}\p{N}])(?:'[^']*'|"[^"]*"|`[^`]*`|‘[^’]*’|“[^”]*”)/gu, '<name>')
     .replaceAll(

@@ -8,9 +8,9 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Places } from '../../../runtime/embedded/places.ts';
 import { git, type GitIo } from '../adapters/repository/git.ts';
 import { clip } from '../core/record-size.ts';
-import { type Found, fromStores, readExtracts, writeExtract } from '../reputation/archive.ts';
+import { type ReadResult, extractFromStores, readExtracts, writeExtract } from '../reputation/archive.ts';
 import type { RunView } from '../types.ts';
-import { failuresOf } from './failure-kinds.ts';
+import { classifyFailures } from './failure-kinds.ts';
 import { isSecretFile, redacted } from './redaction.ts';
 
 export interface LessonSite {
@@ -47,8 +47,8 @@ const FILES_MAX = 200;
 /** The most examples for one kind of failure. */
 export const EXAMPLES_MAX = 2;
 
-export async function readLessons({ places }: LessonSite): Promise<Found<Lesson>> {
-  const stored = await fromStores(places, lessonsOf);
+export async function readLessons({ places }: LessonSite): Promise<ReadResult<Lesson>> {
+  const stored = await extractFromStores(places, extractLessons);
   const kept = await readExtracts(lessonDirectory(places), isExtract);
   const lessons = new Map<string, Lesson>();
   for (const lesson of [...kept.items.flatMap((extract) => extract.lessons), ...stored.items.flat()]) {
@@ -61,9 +61,9 @@ export async function readLessons({ places }: LessonSite): Promise<Found<Lesson>
 /** Saves a run's lessons. Call it before the run's refs are removed. Rejects if the file cannot be written. */
 export async function keepLessons(site: LessonSite, view: RunView): Promise<void> {
   const lessons: Lesson[] = [];
-  for (const same of Map.groupBy(lessonsOf(view), ({ kind }) => kind).values()) {
+  for (const same of Map.groupBy(extractLessons(view), ({ kind }) => kind).values()) {
     // oxlint-disable-next-line no-await-in-loop -- one git process at a time
-    const examples = new Map((await examplesOf(site, same)).map(({ lesson, diff }) => [lesson, diff]));
+    const examples = new Map((await findExamples(site, same)).map(({ lesson, diff }) => [lesson, diff]));
     for (const lesson of same) lessons.push({ ...lesson, fix: lesson.fix && { diff: examples.get(lesson) ?? '' } });
   }
   if (lessons.length === 0) return;
@@ -72,7 +72,7 @@ export async function keepLessons(site: LessonSite, view: RunView): Promise<void
 }
 
 /** Returns the newest lessons whose fix can be shown, each with its diff. */
-export async function examplesOf(
+export async function findExamples(
   site: LessonSite,
   lessons: readonly Lesson[],
 ): Promise<readonly { readonly lesson: Lesson; readonly diff: string }[]> {
@@ -87,15 +87,15 @@ export async function examplesOf(
   return examples;
 }
 
-function lessonsOf({ run, tasks }: RunView): Lesson[] {
+function extractLessons({ run, tasks }: RunView): Lesson[] {
   return tasks.flatMap(({ spec, attempts }) => {
-    const to = changeOf(attempts.find(({ outcome }) => outcome === 'landed'));
+    const to = attemptChange(attempts.find(({ outcome }) => outcome === 'landed'));
     // The last attempt that failed in this way is the closest to the fix.
     const last = new Map(
-      attempts.flatMap((attempt) => failuresOf(attempt).map((failure) => [failure.kind, { attempt, failure }])),
+      attempts.flatMap((attempt) => classifyFailures(attempt).map((failure) => [failure.kind, { attempt, failure }])),
     );
     return [...last.values()].map(({ attempt, failure }): Lesson => {
-      const from = changeOf(attempt);
+      const from = attemptChange(attempt);
       return {
         kind: redacted(failure.kind),
         message: clip(redacted(failure.message), MESSAGE_MAX),
@@ -109,7 +109,7 @@ function lessonsOf({ run, tasks }: RunView): Lesson[] {
   });
 }
 
-function changeOf(attempt: work.AttemptRecord | undefined): Change | null {
+function attemptChange(attempt: work.AttemptRecord | undefined): Change | null {
   return attempt?.change == null ? null : { base: attempt.base, change: attempt.change };
 }
 

@@ -9,9 +9,9 @@ import { dirname, join, resolve } from 'node:path';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
-import { placesOf } from '../../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
-import { examplesOf, type LessonSite, readLessons } from './lessons.ts';
+import { findExamples, type LessonSite, readLessons } from './lessons.ts';
 import { parseSkill, SKILL_NAME, skillName, skillText } from './skill-file.ts';
 
 const STATES = ['proposed', 'accepted', 'rejected'] as const;
@@ -37,7 +37,7 @@ export interface SkillList {
 }
 
 export function skillSite(repository: string): LessonSite {
-  return { io: { exec: direct }, repository, places: placesOf(repository) };
+  return { io: { exec: direct }, repository, places: repositoryPlaces(repository) };
 }
 
 /** Writes any new proposals, and lists all skills. */
@@ -46,17 +46,17 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
     const { items, unreadable } = await readLessons(site);
     const byName = Map.groupBy(items, ({ kind }) => skillName(kind));
     for (const [name, lessons] of byName) {
-      if (lessons.length < TASKS_MIN || STATES.some((state) => existsSync(pathOf(site, state, name)))) continue;
+      if (lessons.length < TASKS_MIN || STATES.some((state) => existsSync(skillPath(site, state, name)))) continue;
       // oxlint-disable no-await-in-loop -- one git process at a time
-      const examples = await examplesOf(site, lessons);
+      const examples = await findExamples(site, lessons);
       if (examples.length === 0) continue;
-      await mkdir(dirname(pathOf(site, 'proposed', name)), { recursive: true, mode: 0o700 });
-      await writeAtomic(pathOf(site, 'proposed', name), skillText(lessons[0]!.kind, examples));
+      await mkdir(dirname(skillPath(site, 'proposed', name)), { recursive: true, mode: 0o700 });
+      await writeAtomic(skillPath(site, 'proposed', name), skillText(lessons[0]!.kind, examples));
       // oxlint-enable no-await-in-loop
     }
     const lists = STATES.map(async (state) => {
       const names = await readdir(join(site.places.home, 'skills', state)).catch(() => [] as string[]);
-      const found = names.filter((name) => SKILL_NAME.test(name) && existsSync(pathOf(site, state, name)));
+      const found = names.filter((name) => SKILL_NAME.test(name) && existsSync(skillPath(site, state, name)));
       return found
         .map((name): Skill => {
           const lessons = byName.get(name) ?? [];
@@ -69,7 +69,7 @@ export function listSkills(site: LessonSite): Promise<Outcome<SkillList>> {
             tasks: lessons.length,
             fixed,
             runs,
-            path: pathOf(site, state, name),
+            path: skillPath(site, state, name),
           };
         })
         .toSorted((a, b) => b.tasks - a.tasks || (a.name < b.name ? -1 : 1));
@@ -127,12 +127,12 @@ export function rejectSkill(site: LessonSite, skill: Skill): Promise<Outcome<nul
 }
 
 async function move(site: LessonSite, { name, path }: Skill, state: Skill['state']): Promise<void> {
-  await mkdir(dirname(pathOf(site, state, name)), { recursive: true, mode: 0o700 });
-  await rename(path, pathOf(site, state, name));
+  await mkdir(dirname(skillPath(site, state, name)), { recursive: true, mode: 0o700 });
+  await rename(path, skillPath(site, state, name));
   await rmdir(dirname(path)).catch(() => {}); // fails harmlessly if an editor left a file in it
 }
 
-function pathOf({ places }: LessonSite, state: Skill['state'], name: string): string {
+function skillPath({ places }: LessonSite, state: Skill['state'], name: string): string {
   return join(places.home, 'skills', state, name, 'SKILL.md');
 }
 

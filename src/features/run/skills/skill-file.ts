@@ -1,6 +1,6 @@
 /** Writes and validates `SKILL.md` files in the Agent Skills format (https://agentskills.io/specification). Pure. */
 import { parse } from 'yaml';
-import { messageOf } from '../../../core/kernel/errors.ts';
+import { errorMessage } from '../../../core/kernel/errors.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Lesson } from './lessons.ts';
 
@@ -49,7 +49,7 @@ export function parseSkill(name: string, text: string): { readonly description: 
   try {
     fields = (parse(yaml, { prettyErrors: false, logLevel: 'error' }) as typeof fields | null) ?? {};
   } catch (error) {
-    return { problem: `its front matter is not valid YAML: ${messageOf(error)}` };
+    return { problem: `its front matter is not valid YAML: ${errorMessage(error)}` };
   }
   if (fields.name !== name) return { problem: `its name must stay ${name}, the name of its directory` };
   const { description } = fields;

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { attempt } from '../../../../test/surfaces/cli/fake.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { failureText } from '../core/index.ts';
-import { failuresOf, normalised } from './failure-kinds.ts';
+import { classifyFailures, normalizeFailureMessage } from './failure-kinds.ts';
 import { redacted } from './redaction.ts';
 import { parseSkill, SKILL_NAME, skillName, skillText } from './skill-file.ts';
 
 function kindsOf(violations: work.Violation[], tail = ''): string[] {
   const verdicts = [{ check: 'npm test', status: 'red', exitCode: 1, tail } as work.CheckVerdict];
   const failure = failureText({ violations, verdicts });
-  return failuresOf(attempt({ outcome: 'refused', violations, failure })).map(({ kind }) => kind);
+  return classifyFailures(attempt({ outcome: 'refused', violations, failure })).map(({ kind }) => kind);
 }
 
 describe('kinds of failure', () => {
@@ -22,7 +22,7 @@ describe('kinds of failure', () => {
     ['./main.go:5:2: "os" imported and not used', 'cmd/run/x.go:15:2: "net/http" imported and not used'],
     ['cannot open /tmp/a1/out after 12.5s at 0x7ffe', 'cannot open /var/b/in after 300ms at 0x1234'],
   ])('takes %s and %s for the same', (one, other) => {
-    expect(normalised(one)).toBe(normalised(other));
+    expect(normalizeFailureMessage(one)).toBe(normalizeFailureMessage(other));
   });
 
   it('keeps error codes, rule names and words with an apostrophe apart', () => {
@@ -34,7 +34,7 @@ describe('kinds of failure', () => {
       "don't log, it's slow",
       "don't wait, it's slow",
     ];
-    expect(new Set(messages.map(normalised)).size).toBe(messages.length);
+    expect(new Set(messages.map(normalizeFailureMessage)).size).toBe(messages.length);
   });
 
   it("reads the check's output only when no finding or test is named", () => {

@@ -7,7 +7,7 @@ import type { ChangedFile, FileVersion } from '../io/checks/mixed-trees.ts';
 import { baseName, isCode, isTestFile } from '../core/screening/file-roles.ts';
 import { isCommentChange } from './comments-only.ts';
 import { type Emptied, emptyNewFunctions, type SourceChange } from './emptying/new-functions.ts';
-import { missesFile, missingNames } from './load-errors.ts';
+import { reportsMissingFile, missingNames } from './load-errors.ts';
 import type { Change } from './test-swap.ts';
 
 const WORD = /[\p{L}_$][\p{L}\p{N}_$]*/gu;
@@ -57,9 +57,9 @@ export class AddedCode {
    * case if their output names it as missing or, with `byNewTests`, if the new test lines use a new name. This includes tests
    * that merely assert that a name exists, which fail without a load error.
    */
-  async explains(output: string, byNewTests: boolean): Promise<boolean> {
+  async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
-    if (missesFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) return true;
+    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) return true;
     const added = wordsIn(this.#code.map(addedLines));
     const existing = wordsIn(this.#code.map(({ before }) => before));
     const missing = missingNames(output).filter((name) => added.has(name));
@@ -75,7 +75,7 @@ export class AddedCode {
     const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
     if (used.some((name) => (declared.has(name) || lookedFor.has(name)) && !existing.has(name))) return true;
     const suspects = [...missing, ...used];
-    return suspects.length > 0 && (await this.#empty()).names.some((name) => suspects.includes(name));
+    return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));
   }
 
   /** Whether the added test lines contain this text. */
@@ -88,7 +88,7 @@ export class AddedCode {
    * assertion and so could fail only by crashing.
    */
   async emptiedTree(): Promise<string | null> {
-    const { files, panics } = await this.#empty();
+    const { files, panics } = await this.#emptyFunctions();
     // Any assertion in the file suffices, since a new row in a table-driven test has none of its own. But if the stubs panic,
     // every caller fails, so the new lines themselves must assert.
     const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
@@ -100,7 +100,7 @@ export class AddedCode {
     return trees.edited(newTree, versions);
   }
 
-  #empty(): Promise<Emptied> {
+  #emptyFunctions(): Promise<Emptied> {
     return (this.#emptied ??= emptyNewFunctions(this.#code));
   }
 }

@@ -5,7 +5,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../io/checks/detect.ts';
 import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../adapters/repository/git.ts';
-import { blobsOf } from '../adapters/repository/read-tree.ts';
+import { listBlobIds } from '../adapters/repository/read-tree.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { isManifest } from '../core/screening/file-roles.ts';
 import type { Versions } from '../core/screening/manifest-changes.ts';
@@ -40,7 +40,7 @@ export async function readChange(
 ): Promise<ChangeContext> {
   const { commonDir } = await repositoryAt(io, payload.repository);
   const inside = { cwd: commonDir, gitDir: commonDir };
-  const base = await blobsOf(io, inside, payload.base);
+  const base = await listBlobIds(io, inside, payload.base);
   const treeFiles = [...base.keys()];
   const readFile = async (path: string): Promise<string | null> =>
     base.has(path) ? cachedText(io, inside, base.get(path)!) : null;
@@ -56,7 +56,7 @@ export async function readChange(
   for (const { path, status } of taken.files.filter((file) => needsContent(file.path)).slice(0, CONTENTS_MAX)) {
     const [before, after] = await Promise.all([
       base.has(path) ? readFile(path) : '',
-      status === 'deleted' ? '' : text(io, inside, `${taken.commit}:${path}`),
+      status === 'deleted' ? '' : readBlobText(io, inside, `${taken.commit}:${path}`),
     ]);
     contents.set(path, { before, after });
   }
@@ -83,7 +83,7 @@ async function binarySizes(
 ): Promise<Map<string, number>> {
   const paths = files.flatMap(({ path, status, binary }) => (binary && status === 'added' ? [path] : []));
   if (paths.length === 0) return new Map();
-  const ids = await blobsOf(io, inside, commit);
+  const ids = await listBlobIds(io, inside, commit);
   const stdin = paths.map((path) => `${ids.get(path)}\n`).join('');
   const sizes = (await gitOk(io, ['cat-file', '--batch-check=%(objectsize)'], { ...inside, stdin })).split('\n');
   return new Map(paths.map((path, at) => [path, Number(sizes[at])]));
@@ -99,7 +99,7 @@ export async function readVersions(
   if (paths.length === 0) return new Map();
   const { commonDir } = await repositoryAt(io, repository);
   const inside = { cwd: commonDir, gitDir: commonDir };
-  const [before, after] = await Promise.all([blobsOf(io, inside, base), blobsOf(io, inside, commit)]);
+  const [before, after] = await Promise.all([listBlobIds(io, inside, base), listBlobIds(io, inside, commit)]);
   const ids = [...new Set(paths.flatMap((path) => [before.get(path) ?? [], after.get(path) ?? []].flat()))];
   const { bytes } = await git(io, ['cat-file', '--batch'], {
     ...inside,
@@ -115,11 +115,11 @@ export async function readVersions(
     at = size === undefined ? start : start + Number(size) + 1; // no size means a missing object, such as a submodule's commit
     if (size !== undefined && at <= bytes.length) read.set(id, bytes.toString('utf8', start, at - 1));
   }
-  const textOf = (id: string | undefined): string | null => (id === undefined ? '' : (read.get(id) ?? null));
-  return new Map(paths.map((path) => [path, { before: textOf(before.get(path)), after: textOf(after.get(path)) }]));
+  const versionText = (id: string | undefined): string | null => (id === undefined ? '' : (read.get(id) ?? null));
+  return new Map(paths.map((path) => [path, { before: versionText(before.get(path)), after: versionText(after.get(path)) }]));
 }
 
-async function text(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {
+async function readBlobText(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {
   const shown = await git(io, ['cat-file', 'blob', object], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
   return shown.code === 0 && !shown.outputLimit ? shown.out : null;
 }
@@ -130,7 +130,7 @@ const CACHED_MAX = 256;
 const CACHED_CHARS_MAX = 32 * 1024;
 
 async function cachedText(io: GitIo, inside: GitOptions, id: string): Promise<string | null> {
-  const found = texts.get(id) ?? (await text(io, inside, id));
+  const found = texts.get(id) ?? (await readBlobText(io, inside, id));
   if (found === null || found.length > CACHED_CHARS_MAX) return found;
   if (texts.size >= CACHED_MAX) texts.clear();
   texts.set(id, found);

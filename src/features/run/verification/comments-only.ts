@@ -20,7 +20,7 @@ const SYNTAXES: readonly (readonly [RegExp, Syntax])[] = [
 /** Comments that a compiler, a linter, a bundler or a test runner reads. */
 const DIRECTIVE =
   /^#!|\/\/(?:go:|export |\s*\+build|\s*(?:Unordered o|O)utput:|\/\s*<)|^\s*#\s*(?:cgo|include)\b|\/\*\s*(?:eslint|globals?) |[@#]__\w+__|@(?:ts-|jsx|flow|type|satisfies|template|\w+-environment)|(?:eslint|oxlint|biome|prettier|istanbul|[cv]8)[- ](?:disable|enable|ignore)|\b(?:noqa|nolint|nosec|webpack[A-Z]\w+)\b|#\s*(?:type|pragma|pylint|pyright|mypy|ruff|fmt|rubocop|frozen_string_literal):|\bcoding[:=]|shellcheck |>>> /;
-const NOTE_OF_OPEN_WORK = /\b(?:TODO|FIXME|XXX)\b/;
+const TODO_MARKER = /\b(?:TODO|FIXME|XXX)\b/;
 const FILES_NAMED = 3;
 /** A larger patch is skipped. It is far more than the note that an agent leaves when it gives up. */
 const PATCH_BYTES_MAX = 256 * 1024;
@@ -33,13 +33,13 @@ export async function commentsOnlyReasons(
 ): Promise<work.ReviewReason[]> {
   const paths = taken.files.flatMap(({ path }) => (isDocument(path) ? [] : [path]));
   if (!payload.spec.given || paths.length === 0 || patch.length > PATCH_BYTES_MAX) return [];
-  if (paths.some((path) => syntaxOf(path) === null)) return [];
+  if (paths.some((path) => syntaxForPath(path) === null)) return [];
   const { added, removed, renamedFrom } = readPatch(new TextDecoder().decode(patch));
   const [plus, minus] = [added, removed].map((lines) => lines.flatMap(({ path, text }) => (isDocument(path) ? [] : [text])));
   const lines = [...plus!, ...minus!];
   if (lines.length === 0 || renamedFrom.length > 0 || lines.some((line) => DIRECTIVE.test(line))) return [];
-  const notes = (texts: readonly string[]): number => texts.filter((text) => NOTE_OF_OPEN_WORK.test(text)).length;
-  if (asksOnlyForComments(payload.spec, notes(plus!) > notes(minus!))) return [];
+  const countTodos = (texts: readonly string[]): number => texts.filter((text) => TODO_MARKER.test(text)).length;
+  if (asksOnlyForComments(payload.spec, countTodos(plus!) > countTodos(minus!))) return [];
   for (const [path, { before, after }] of await readVersions(payload, taken.commit, paths, io))
     if (before === null || after === null || !isCommentChange({ path, before, after })) return [];
   const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
@@ -49,17 +49,17 @@ export async function commentsOnlyReasons(
 
 /** True when two versions of a source file differ at most in comments, docstrings and blank lines. */
 export function isCommentChange({ path, before, after }: SourceChange): boolean {
-  const syntax = syntaxOf(path);
+  const syntax = syntaxForPath(path);
   if (syntax === null) return false;
-  const codeOf = (source: string): string =>
+  const withoutComments = (source: string): string =>
     sourceViews(source, syntax)
       .text.split('\n')
       .map((line) => line.trimEnd())
       .filter((line) => line !== '')
       .join('\n');
-  return codeOf(before) === codeOf(after);
+  return withoutComments(before) === withoutComments(after);
 }
 
-function syntaxOf(path: string): Syntax | null {
+function syntaxForPath(path: string): Syntax | null {
   return SYNTAXES.find(([pattern]) => pattern.test(path))?.[1] ?? null;
 }

@@ -27,13 +27,13 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
   const review: work.ReviewReason[] = [];
   const earlier: EarlierTests[] = [];
   for (const version of runs.accepted.earlier) {
-    const use = await runs.use(version.tree, version.checks);
+    const use = await runs.checkUse(version.tree, version.checks);
     const roles = new Map(version.scripts.map((path) => [path, 'settings' as const]));
-    const withCodeOf = async (code: string): Promise<string> =>
+    const treeWithCode = async (code: string): Promise<string> =>
       (await swapTests(await runs.change(version.tree, code), use, 'after', roles)).tree;
     const trial = { wants: ({ kind }: work.CheckSpec) => kind === 'tests', blames: () => false };
-    const before = await runs.verdicts(await withCodeOf(version.reference), version.checks, trial);
-    const failures = before === null ? [] : await runs.regressions(await withCodeOf(tree), version.checks, before);
+    const before = await runs.verdicts(await treeWithCode(version.reference), version.checks, trial);
+    const failures = before === null ? [] : await runs.regressions(await treeWithCode(tree), version.checks, before);
     for (const failure of failures) review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
     earlier.push(failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true });
   }

@@ -22,7 +22,7 @@ import { baseName } from '../core/screening/file-roles.ts';
 import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures } from '../core/landing/test-review.ts';
 import { newSuppressions } from '../core/landing/scanner-results.ts';
 import { stillFailing } from '../core/landing/task-wording.ts';
-import { titleOf } from '../core/landing/test-names.ts';
+import { testTitle } from '../core/landing/test-names.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
 import { Proof } from './prove-change.ts';
@@ -54,15 +54,15 @@ function editedTests(failures: readonly string[], files: readonly ChangedFile[])
   return failures.map((failure) => ({ kind: 'edited-test', detail: `${failure} (edited: ${edited})` }));
 }
 
-type Single = NonNullable<work.CheckPayload['single']>;
+type SingleChange = NonNullable<work.CheckPayload['single']>;
 
 class Examination {
   readonly #runs: TrialRuns;
   readonly #accepted: Accepted;
-  readonly #single: Single;
+  readonly #single: SingleChange;
   #change: Promise<Change> | null = null;
 
-  constructor(runs: TrialRuns, single: Single) {
+  constructor(runs: TrialRuns, single: SingleChange) {
     this.#runs = runs;
     this.#accepted = runs.accepted;
     this.#single = single;
@@ -77,7 +77,7 @@ class Examination {
     ];
     // The checks under their current names, but with their previous commands.
     const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
-    const use = this.#single.altersChecks ? await this.#runs.use(this.#single.parent, specs) : null;
+    const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
     const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
     const befores = pairs.map(({ before }) => before);
@@ -89,16 +89,16 @@ class Examination {
     const weakened = editedTests(failures, edited);
     const others = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
     if (use !== null && weakened.length === 0) weakened.push(...(await this.#withOtherRoles(use, specs, others)));
-    const isClaimed = await this.#claimTest(restored);
-    const ofEarlier = await runEarlierTests(this.#runs);
+    const isClaimed = await this.#claimPredicate(restored);
+    const earlierResult = await runEarlierTests(this.#runs);
     const review = [
       ...weakened,
-      ...ofEarlier.review,
+      ...earlierResult.review,
       ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
       ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
-    let { earlier }: Pick<Examined, 'earlier'> = ofEarlier;
+    let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
     // Store the replaced tests only if they still pass. Approving a change that fails them means that they are abandoned.
     if (use !== null && weakened.length === 0) {
       const change = await this.#readChange();
@@ -128,9 +128,9 @@ class Examination {
     // script is trusted if it now reports named tests.
     const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
     const isUnnamed = before.tests === null || before.findings.length > 0;
-    const isSilenced = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
+    const passesOnlyEdited = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
     const isExcused = missesCoverageOnly(previous) || this.#unstable.includes(before.check);
-    return isSilenced && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
+    return passesOnlyEdited && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
   }
 
   /**
@@ -197,7 +197,7 @@ class Examination {
     if (failing.length === 0) return [];
     const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
     const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
-    const use = await this.#runs.use(this.#single.parent, specs);
+    const use = await this.#runs.checkUse(this.#single.parent, specs);
     const rewritten = [...restored.tests, ...restored.settings].filter(
       ({ path, before }) => before !== null && !mayBeCode(path, use),
     );
@@ -223,14 +223,14 @@ class Examination {
    * Returns a test of whether the task's claims explicitly name the file that contained a given test. If that file is unknown,
    * they must name every restored file.
    */
-  async #claimTest(restored: Swapped | null): Promise<(test: string | null) => boolean> {
+  async #claimPredicate(restored: Swapped | null): Promise<(test: string | null) => boolean> {
     const claims = compileClaims(this.#single.claims);
     const files = [...(restored?.tests.filter(({ before }) => before !== null) ?? []), ...(restored?.settings ?? [])];
     if (!files.some(({ path }) => claims.names(path))) return () => false;
     const { trees } = await this.#readChange();
     await trees.load(files.map(({ before }) => before));
     return (test) => {
-      const title = test === null ? undefined : titleOf(test);
+      const title = test === null ? undefined : testTitle(test);
       const byPath = files.filter(({ path }) => test?.includes(baseName(path)) === true);
       const byText = files.filter(({ before }) => title !== undefined && trees.text(before)?.includes(title) === true);
       return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) => claims.names(path));
@@ -238,13 +238,13 @@ class Examination {
   }
 
   /** Combines one side's code with the other side's tests. `checksTree` is the commit or tree that defines `specs`. */
-  async #swap(testsOf: string, specs: readonly work.CheckSpec[], codeOf: 'before' | 'after'): Promise<Swapped> {
-    return swapTests(await this.#readChange(), await this.#runs.use(testsOf, specs), codeOf);
+  async #swap(checksTree: string, specs: readonly work.CheckSpec[], codeSide: 'before' | 'after'): Promise<Swapped> {
+    return swapTests(await this.#readChange(), await this.#runs.checkUse(checksTree, specs), codeSide);
   }
 
   #readChange(): Promise<Change> {
     const read = async (): Promise<Change> =>
-      this.#runs.change(await (await this.#runs.trees()).treeOf(this.#single.parent), this.#accepted.payload.tree);
+      this.#runs.change(await (await this.#runs.trees()).readTreeId(this.#single.parent), this.#accepted.payload.tree);
     return (this.#change ??= read());
   }
 }

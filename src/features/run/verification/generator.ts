@@ -7,14 +7,14 @@ import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../runtime/embedded/index.ts';
-import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
+import { buildCommit, writeCommit } from '../adapters/repository/commits.ts';
 import { runtimeGit } from '../adapters/repository/compose.ts';
 import { git } from '../adapters/repository/git.ts';
-import { collect, matchesAny } from '../adapters/repository/take.ts';
-import { baseIndexOf } from '../adapters/repository/workspace.ts';
+import { collectTree, matchesAny } from '../adapters/repository/take.ts';
+import { baseIndexPath } from '../adapters/repository/workspace.ts';
 import { type Checks, runCheck, type TreeOfRun } from '../io/index.ts';
 
-export interface GeneratorNeeds {
+export interface GeneratorDependencies {
   readonly places: Places;
   readonly checks: (repository: string) => Checks;
   /** Masks the secrets that the run passes to its programs. */
@@ -29,36 +29,36 @@ export type Generated =
 const PATHS_NAMED = 3;
 const DIFF_BYTES_MAX = 256 * 1024 * 1024;
 
-export async function generate(needs: GeneratorNeeds, of: TreeOfRun & work.Regenerate, io: ActivityIo): Promise<Generated> {
-  const through = await runtimeGit(io, needs.places, of);
-  const standIn = commitOf({ tree: of.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
-  const base = await writeCommit(through.objects, standIn, false);
+export async function generate(deps: GeneratorDependencies, target: TreeOfRun & work.Regenerate, io: ActivityIo): Promise<Generated> {
+  const gitOptions = await runtimeGit(io, deps.places, target);
+  const standIn = buildCommit({ tree: target.tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 });
+  const base = await writeCommit(gitOptions.objects, standIn, false);
   const failed = (cause: string, output = '', started = true): Generated => ({ ok: false, cause, output, started });
-  const job: Parameters<typeof Checks.prototype.within<Generated>>[3] = async (checkout, options, ready) => {
+  const job: Parameters<typeof Checks.prototype.withCheckout<Generated>>[3] = async (checkout, options, ready) => {
     if (ready.problem !== null) return failed(ready.problem.detail, '', ready.problem.kind === 'broken');
     if (ready.failed !== null) return failed(ready.failed.cause, ready.failed.tail);
-    const collection = { ...of, workspace: checkout.directory, base, baseTree: of.tree };
+    const collection = { ...target, workspace: checkout.directory, base, baseTree: target.tree };
     // Files from the setup command, the dependencies and `sandbox.files` are not the command's output.
-    const prepared = new Set((await collect(io, needs.places, { ...collection, takes: () => false })).left);
-    const { command, timeout } = of;
+    const prepared = new Set((await collectTree(io, deps.places, { ...collection, takes: () => false })).left);
+    const { command, timeout } = target;
     const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
     const { status, cause, tail } = await runCheck(spec, checkout, options);
     if (status === 'timed-out') return failed(`\`${command}\` did not finish within ${Math.ceil(timeout / 1000)} s`, tail);
     if (status !== 'green') return failed(`\`${command}\` failed: ${withLastLine(cause, tail)}`, tail);
-    const { tree, violations, left } = await collect(io, needs.places, { ...collection, takes: matchesAny(of.paths) });
+    const { tree, violations, left } = await collectTree(io, deps.places, { ...collection, takes: matchesAny(target.paths) });
     const outside = left.filter((path) => !prepared.has(path));
-    if (outside.length > 0) return failed(`\`${command}\` wrote ${named(outside)}, which regenerate.paths does not cover`);
+    if (outside.length > 0) return failed(`\`${command}\` wrote ${formatPaths(outside)}, which regenerate.paths does not cover`);
     if (violations[0] !== undefined) return failed(`\`${command}\` wrote what cannot be committed: ${violations[0].detail}`);
-    if (tree === of.tree) return { ok: true, tree };
-    const diff = await git(io, ['diff-tree', '-r', '-U0', '--text', of.tree, tree], {
-      ...through,
+    if (tree === target.tree) return { ok: true, tree };
+    const diff = await git(io, ['diff-tree', '-r', '-U0', '--text', target.tree, tree], {
+      ...gitOptions,
       outputBytesMax: DIFF_BYTES_MAX,
     });
     if (diff.outputLimit) return failed(`\`${command}\` changed more than ${DIFF_BYTES_MAX / 2 ** 20} MiB`);
     const added = diff.out.replaceAll(/^[-@].*\n/gm, '').replaceAll(/^\+/gm, '');
-    return needs.mask(added) === added ? { ok: true, tree } : failed(`\`${command}\` wrote a secret into a derived file`);
+    return deps.mask(added) === added ? { ok: true, tree } : failed(`\`${command}\` wrote a secret into a derived file`);
   };
-  const generated = await needs.checks(of.repository).within(of, 'regenerate', io, job, async (tree) => keepIndex(tree, base));
+  const generated = await deps.checks(target.repository).withCheckout(target, 'regenerate', io, job, async (tree) => keepIndex(tree, base));
   if (io.signal.aborted) throw new ActivityError('regenerating was cancelled', { retryable: true });
   return generated;
 }
@@ -67,7 +67,7 @@ export async function generate(needs: GeneratorNeeds, of: TreeOfRun & work.Regen
  * Copies the index, with its timestamps, to a place outside the sandbox, so that collecting the output need not read every file.
  */
 function keepIndex(checkout: string, base: string): void {
-  const [index, kept] = [join(checkout, '.git', 'index'), baseIndexOf(dirname(checkout), base)];
+  const [index, kept] = [join(checkout, '.git', 'index'), baseIndexPath(dirname(checkout), base)];
   const { atime, mtime } = statSync(index);
   copyFileSync(index, kept);
   utimesSync(kept, atime, mtime);
@@ -78,7 +78,7 @@ function withLastLine(cause: string, tail: string): string {
   return cause.startsWith('exit code') && last !== '' ? `${cause}: ${last}` : cause;
 }
 
-function named(paths: readonly string[]): string {
+function formatPaths(paths: readonly string[]): string {
   const more = paths.length > PATHS_NAMED ? ` and ${paths.length - PATHS_NAMED} more` : '';
   return `${paths.slice(0, PATHS_NAMED).join(', ')}${more}`;
 }

@@ -5,7 +5,7 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { git, type GitIo, repositoryAt } from '../adapters/repository/git.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
-import { isReadByTests, mayJudge, referencesTo } from '../core/screening/doubtful-files.ts';
+import { isReadByTests, mayAffectChecks, referencesTo } from '../core/screening/doubtful-files.ts';
 
 /**
  * Limits on the search patterns and on the size of the matches. If either is exceeded, every data file is assumed to contain
@@ -21,7 +21,7 @@ export async function judgingFiles(
   files: readonly Pick<work.FileChange, 'path' | 'status'>[],
   use: CheckUse,
 ): Promise<string[]> {
-  const found = files.flatMap(({ path }) => (mayJudge(path, use) ? [path] : []));
+  const found = files.flatMap(({ path }) => (mayAffectChecks(path, use) ? [path] : []));
   // Editing expected values can hide a regression only if another file changes too.
   const edited = files.length < 2 ? [] : files.filter(({ path, status }) => status !== 'added' && !found.includes(path));
   const data = edited.map(({ path }) => path).filter((path) => referencesTo(path).length > 0);

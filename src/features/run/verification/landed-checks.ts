@@ -17,7 +17,7 @@ const LINE_LENGTH_MAX = 32 * 1024;
 /** The prefix that the check activity gives to the name of a landed task's check. */
 const PREFIX = 'check of task ';
 /** Stands in for the task id of a group. It cannot clash with a real id, which has no spaces. */
-const SEVERAL = 'list in one sandbox';
+const GROUP_TASK_ID = 'list in one sandbox';
 
 /**
  * Wraps the check activity without changing its outcome. If a group fails, its checks are rerun individually so that the error
@@ -28,15 +28,15 @@ export function groupingLandedChecks(check: Check): Check {
     const { guards = [], single } = payload;
     if (guards.length <= SEPARATE_MAX) return check(payload, io);
     // Do not group if the change alters the checks, because each is then compared with its previous version.
-    let result = await check(single?.altersChecks === true ? payload : { ...payload, guards: grouped(guards) }, io);
-    const failed = result.verdicts.some(({ check: name, status }) => name.startsWith(PREFIX + SEVERAL) && status !== 'green');
+    let result = await check(single?.altersChecks === true ? payload : { ...payload, guards: groupGuards(guards) }, io);
+    const failed = result.verdicts.some(({ check: name, status }) => name.startsWith(PREFIX + GROUP_TASK_ID) && status !== 'green');
     if (failed) result = await check(payload, io);
-    return { ...result, verdicts: folded(result.verdicts) };
+    return { ...result, verdicts: mergePassingVerdicts(result.verdicts) };
   };
 }
 
 /** Groups only adjacent checks, because a check may inspect what the previous one built. */
-function grouped(guards: readonly Guard[]): Guard[] {
+function groupGuards(guards: readonly Guard[]): Guard[] {
   const groups: { members: Guard[]; line: string | null }[] = [];
   for (const guard of guards) {
     const line = inspectsFiles(guard.command) ? `(eval ${singleQuoted(guard.command)})` : null;
@@ -46,17 +46,17 @@ function grouped(guards: readonly Guard[]): Guard[] {
       last.line += ` && ${line}`;
     } else groups.push({ members: [guard], line });
   }
-  return groups.map(({ members, line }) => (members.length === 1 ? members[0]! : { task: SEVERAL, command: line! }));
+  return groups.map(({ members, line }) => (members.length === 1 ? members[0]! : { task: GROUP_TASK_ID, command: line! }));
 }
 
-function folded(verdicts: readonly work.VerdictSummary[]): readonly work.VerdictSummary[] {
-  const ofLanded = verdicts.filter(({ check }) => check.startsWith(PREFIX));
-  const green = new Set(ofLanded.filter(({ status }) => status === 'green'));
-  if (green.size === 0) return verdicts;
+function mergePassingVerdicts(verdicts: readonly work.VerdictSummary[]): readonly work.VerdictSummary[] {
+  const landedVerdicts = verdicts.filter(({ check }) => check.startsWith(PREFIX));
+  const passing = new Set(landedVerdicts.filter(({ status }) => status === 'green'));
+  if (passing.size === 0) return verdicts;
   const total = (field: 'passed' | 'failed' | 'skipped' | 'findings' | 'durationMs'): number =>
-    [...green].reduce((sum, verdict) => sum + verdict[field], 0);
+    [...passing].reduce((sum, verdict) => sum + verdict[field], 0);
   const all: work.VerdictSummary = {
-    check: green.size === ofLanded.length ? 'checks of landed tasks' : 'other checks of landed tasks',
+    check: passing.size === landedVerdicts.length ? 'checks of landed tasks' : 'other checks of landed tasks',
     status: 'green',
     cause: '',
     passed: total('passed'),
@@ -64,7 +64,7 @@ function folded(verdicts: readonly work.VerdictSummary[]): readonly work.Verdict
     skipped: total('skipped'),
     findings: total('findings'),
     durationMs: total('durationMs'),
-    cached: [...green].every(({ cached }) => cached),
+    cached: [...passing].every(({ cached }) => cached),
   };
-  return [...verdicts.filter((verdict) => !green.has(verdict)), all];
+  return [...verdicts.filter((verdict) => !passing.has(verdict)), all];
 }

@@ -22,19 +22,19 @@ const MISSING_NAME = [
 const MISSING_FILE =
   /Cannot find|No module named|No such file|not found|can't open|cannot (?:open|load)|Failed to (?:load|resolve)/i;
 
-const linesOf = (output: string): string[] => output.split('\n').map((line) => line.slice(0, LINE_CHARS_MAX));
+const truncatedLines = (output: string): string[] => output.split('\n').map((line) => line.slice(0, LINE_CHARS_MAX));
 
 export function hasCompileError(output: string): boolean {
-  return linesOf(output).some((line) => COMPILE_ERROR.some((pattern) => pattern.test(line)));
+  return truncatedLines(output).some((line) => COMPILE_ERROR.some((pattern) => pattern.test(line)));
 }
 
 /** Returns the functions, classes, attributes and parameters that the output reports as missing. */
 export function missingNames(output: string): string[] {
-  return [...new Set(linesOf(output).flatMap((line) => MISSING_NAME.flatMap((pattern) => pattern.exec(line)?.[1] ?? [])))];
+  return [...new Set(truncatedLines(output).flatMap((line) => MISSING_NAME.flatMap((pattern) => pattern.exec(line)?.[1] ?? [])))];
 }
 
 /** Whether the output reports one of these source files, or its module, as missing. */
-export function missesFile(output: string, paths: readonly string[]): boolean {
+export function reportsMissingFile(output: string, paths: readonly string[]): boolean {
   const modules = paths.map((path) => baseName(path.replace(/\/(?:index|__init__)\.\w+$/, '')).replace(/\.\w+$/, ''));
-  return linesOf(output).some((line) => MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)));
+  return truncatedLines(output).some((line) => MISSING_FILE.test(line) && line.split(/[^\w$-]+/).some((word) => modules.includes(word)));
 }

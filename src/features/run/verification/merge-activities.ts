@@ -11,7 +11,7 @@ import { git, repositoryAt } from '../adapters/repository/git.ts';
 import { mergeCommits, startMerge } from '../adapters/repository/merge-commits.ts';
 import { changeRef } from '../adapters/repository/names.ts';
 import { keepRef } from '../adapters/repository/refs.ts';
-import { filesOf } from '../adapters/repository/trees.ts';
+import { listTreeFiles } from '../adapters/repository/trees.ts';
 import { ONLY_COMMENTS } from '../core/landing/completion.ts';
 import { boundedReasons } from '../core/landing/review.ts';
 import { ConflictedText, type Side } from '../core/screening/resolutions.ts';
@@ -42,29 +42,29 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
     const labels = { ours: merge.onto, theirs: merge.commit };
     const merged = await mergeCommits(io, options, labels.ours, labels.theirs);
     const conflicts = new Set(merged.ok ? [] : merged.conflicts);
-    const named = spec.claims.length === 0 ? [] : [...conflicts].map((path) => path.replaceAll(/[^\w/.-]/gu, '\\$&'));
-    const taken = await take({ ...payload, spec: { ...spec, claims: [...spec.claims, ...named] } }, io);
+    const conflictClaims = spec.claims.length === 0 ? [] : [...conflicts].map((path) => path.replaceAll(/[^\w/.-]/gu, '\\$&'));
+    const taken = await take({ ...payload, spec: { ...spec, claims: [...spec.claims, ...conflictClaims] } }, io);
     if (taken === null) return null;
 
     const filesAt = async (commit: string): Promise<Map<string, string>> =>
-      filesOf(io, options, (await readCommit(io, commit, options)).tree);
+      listTreeFiles(io, options, (await readCommit(io, commit, options)).tree);
     const sides = { ours: await filesAt(labels.ours), theirs: await filesAt(labels.theirs) };
-    const [before, after] = [await filesOf(io, options, merged.tree), await filesOf(io, options, taken.tree)];
+    const [before, after] = [await listTreeFiles(io, options, merged.tree), await listTreeFiles(io, options, taken.tree)];
     // Returns '' for a missing file or a submodule, which has no blob.
-    const textOf = async (id?: string): Promise<string> => (id ? (await git(io, ['cat-file', 'blob', id], options)).out : '');
+    const readBlobText = async (id?: string): Promise<string> => (id ? (await git(io, ['cat-file', 'blob', id], options)).out : '');
     const marked: work.Violation[] = [];
     const dropped: work.ReviewReason[] = [];
     for (const path of new Set([...conflicts, ...before.keys(), ...after.keys()])) {
       const [id, isConflict] = [after.get(path), conflicts.has(path)];
       if (!isConflict && id === before.get(path)) continue;
-      const text = new ConflictedText(isConflict ? await textOf(before.get(path)) : '', labels);
-      const result = await textOf(id);
+      const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
+      const result = await readBlobText(id);
       if (text.hasMarkers(result)) marked.push({ rule: 'conflict-markers', detail: path });
-      const isWhole = (side: Side): boolean =>
+      const takesWholeSide = (side: Side): boolean =>
         id === sides[side].get(path) &&
         sides.ours.get(path) !== sides.theirs.get(path) &&
         !(text.hasConflicts && text.isResolvedAs(result, side));
-      const side = (['ours', 'theirs'] as const).find(isWhole) ?? text.onlySide(result);
+      const side = (['ours', 'theirs'] as const).find(takesWholeSide) ?? text.onlySide(result);
       const [kept, lost] = side === 'ours' ? ['the run', merge.commit.slice(0, 9)] : [merge.commit.slice(0, 9), 'the run'];
       if (side !== null)
         dropped.push({ kind: 'incomplete', detail: `${path}: the merge keeps the version of ${kept} and drops that of ${lost}` });

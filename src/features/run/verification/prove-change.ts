@@ -4,11 +4,11 @@
  * fails when the new functions are emptied (made to return at once).
  */
 import type { work } from '../../../core/contracts/index.ts';
-import { type Described, type Examined, inspectsFiles, isSetAside, testsIn, type Verdict } from '../io/index.ts';
+import { type VerdictWithSpec, type Examined, inspectsFiles, isSetAside, testsInState, type Verdict } from '../io/index.ts';
 import { isLockFile, isManifest } from '../core/screening/file-roles.ts';
-import { countsOf } from '../core/landing/landing-rule.ts';
-import { pairTests, titleOf } from '../core/landing/test-names.ts';
-import { type CheckHistory, missesCoverageOnly, proofOf } from '../core/landing/test-review.ts';
+import { testCounts } from '../core/landing/landing-rule.ts';
+import { pairTests, testTitle } from '../core/landing/test-names.ts';
+import { type CheckHistory, missesCoverageOnly, findProof } from '../core/landing/test-review.ts';
 import { AddedCode } from './added-code.ts';
 import { hasCompileError } from './load-errors.ts';
 import { type Change, swapTests } from './test-swap.ts';
@@ -23,7 +23,7 @@ const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
 /** A test that starts passing although no code changed is probably flaky, so it must repeat that result this many times. */
 const ROUNDS_WITHOUT_CODE = 4;
 /** Used in place of a test name to mean the whole check. */
-const WHOLE = '';
+const WHOLE_CHECK = '';
 
 export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests'>;
 
@@ -46,7 +46,7 @@ export class Proof {
       const verifiedBy = await step();
       if (verifiedBy.length > 0) return { verifiedBy, newTests: [] };
     }
-    return { verifiedBy: [], newTests: [...this.#unproven].flatMap(([check, tests]) => named(check, [...tests])) };
+    return { verifiedBy: [], newTests: [...this.#unproven].flatMap(([check, tests]) => qualifiedNames(check, [...tests])) };
   }
 
   /** Finds tests that failed in the baseline and now pass, in their previous version too. */
@@ -57,7 +57,7 @@ export class Proof {
       const pair = compared.find((one) => one.after !== null && one.after === after);
       if (pair === undefined) continue;
       const now = pair.after!;
-      const { tests, unloadable, whole } = proofOf(before, previous ?? now, this.#runs.unstable);
+      const { tests, unloadable, whole } = findProof(before, previous ?? now, this.#runs.unstable);
       const isWhole = whole && now.status === 'green';
       if (now.spec.kind !== 'tests' && now.tests === null) {
         if (isWhole && payload.mends.includes(now.check)) found.push(now.check);
@@ -66,7 +66,7 @@ export class Proof {
       const passing = [...tests, ...unloadable].filter((test) => now.tests?.[test] === 'pass');
       if (passing.length === 0 && !isWhole) continue;
       const ran = await this.#ranAndFailed(before, now, false, passing);
-      found.push(...named(now.check, await this.#reproduced(now.check, ran)));
+      found.push(...qualifiedNames(now.check, await this.#reproduced(now.check, ran)));
     }
     return found;
   }
@@ -84,8 +84,8 @@ export class Proof {
       { tree: newTree, specs: compared.flatMap(({ after }) => after?.spec ?? []) },
     ];
     const rounds = (await this.#addedCode()).changesCode ? 1 : ROUNDS_WITHOUT_CODE;
-    let steady = tests;
-    for (let run = 0; run < 2 * rounds && steady.length > 0; run += 1) {
+    let stable = tests;
+    for (let run = 0; run < 2 * rounds && stable.length > 0; run += 1) {
       const { tree, specs } = sides[run % 2]!;
       const verdicts = await this.#runs.verdicts(tree, specs, {
         wants: ({ name }) => name === check,
@@ -96,30 +96,30 @@ export class Proof {
       if (verdict === undefined) return [];
       const { after } = compared.find((one) => one.after?.check === check)!;
       const states = new Map(pairTests(after!.tests, verdict.tests).map((pair) => [pair.before?.name, pair.after?.state]));
-      states.set(WHOLE, verdict.status === 'green' ? 'pass' : 'fail');
-      steady = steady.filter((test) => states.get(test) === (run % 2 === 0 ? 'fail' : 'pass'));
+      states.set(WHOLE_CHECK, verdict.status === 'green' ? 'pass' : 'fail');
+      stable = stable.filter((test) => states.get(test) === (run % 2 === 0 ? 'fail' : 'pass'));
     }
     this.#runs.flaky.push(
-      ...named(
+      ...qualifiedNames(
         check,
-        tests.filter((test) => !steady.includes(test)),
+        tests.filter((test) => !stable.includes(test)),
       ),
     );
-    return steady;
+    return stable;
   }
 
   async #onOldCode(changesTests: boolean): Promise<string[]> {
     const { compared, payload, taskChecks } = this.#runs.accepted;
-    const looking = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
-    const running = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [] : [spec]));
-    if (changesTests || running.length > 0) {
+    const inspectingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
+    const executingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [] : [spec]));
+    if (changesTests || executingChecks.length > 0) {
       // Run the new tests and scripts on the old code, so that nothing fails merely because its file is new.
       const shared = this.#sharedSpecs();
-      const all = [...shared, ...running];
-      const swapped = await swapTests(await this.#change(), await this.#runs.use(payload.tree, all), 'before');
+      const all = [...shared, ...executingChecks];
+      const swapped = await swapTests(await this.#change(), await this.#runs.checkUse(payload.tree, all), 'before');
       if (swapped.tree !== payload.tree) {
         const hasNewTests = swapped.tests.length > 0;
-        const found = await this.#failingTaskChecks(swapped.tree, all, running, hasNewTests);
+        const found = await this.#failingTaskChecks(swapped.tree, all, executingChecks, hasNewTests);
         if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
         if (found.length > 0) return found;
         // Tests inside a new source file cannot be separated from it, so they stay unproven.
@@ -129,12 +129,12 @@ export class Proof {
               this.#keepUnproven(after.check, this.#newPassing(after, null));
       }
     }
-    if (looking.length === 0) return [];
+    if (inspectingChecks.length === 0) return [];
     const { oldTree, files } = await this.#change();
     // A check that names no changed file may inspect build output, so the run's checks must run first.
-    const needsBuild = looking.some(({ command }) => !files.some(({ path }) => command.includes(path)));
+    const needsBuild = inspectingChecks.some(({ command }) => !files.some(({ path }) => command.includes(path)));
     const builders = needsBuild ? compared.flatMap(({ before }) => before?.spec ?? []) : [];
-    return this.#failingTaskChecks(oldTree, [...builders, ...looking], looking, false);
+    return this.#failingTaskChecks(oldTree, [...builders, ...inspectingChecks], inspectingChecks, false);
   }
 
   async #failingTaskChecks(
@@ -147,13 +147,13 @@ export class Proof {
     const runsTests = ({ kind, command }: work.CheckSpec): boolean => kind === 'tests' && !inspectsFiles(command);
     const verdicts = await this.#runs.verdicts(tree, all, {
       wants: (spec) => own.includes(spec),
-      blames: ({ check, status }) => status === 'red' && runsTests(this.#now(check).spec),
+      blames: ({ check, status }) => status === 'red' && runsTests(this.#currentVerdict(check).spec),
     });
     const found: string[] = [];
     for (const old of verdicts?.values() ?? []) {
       // A null exit code means that it was killed, timed out or never started, which is no evidence.
       if (old.exitCode === null || old.exitCode === 0 || this.#runs.unstable.some((test) => test.startsWith(old.check))) continue;
-      const now = this.#now(old.check);
+      const now = this.#currentVerdict(old.check);
       if (!runsTests(now.spec) || (await this.#ranAndFailed(old, now, hasNewTests)).length > 0) found.push(old.check);
     }
     return found;
@@ -166,11 +166,11 @@ export class Proof {
     );
     const verdicts = await this.#runs.verdicts(tree, specs, {
       wants: ({ name, kind }) => kind === 'tests' && !setAside.includes(name),
-      blames: (old) => this.#failures(old, this.#now(old.check)).length > 0,
+      blames: (old) => this.#failures(old, this.#currentVerdict(old.check)).length > 0,
     });
     const found: string[] = [];
     for (const old of verdicts?.values() ?? [])
-      found.push(...named(old.check, await this.#ranAndFailed(old, this.#now(old.check), true)));
+      found.push(...qualifiedNames(old.check, await this.#ranAndFailed(old, this.#currentVerdict(old.check), true)));
     return found;
   }
 
@@ -180,49 +180,49 @@ export class Proof {
    */
   async #ranAndFailed(
     old: Verdict,
-    now: Described,
+    now: VerdictWithSpec,
     hasNewTests: boolean,
     only: readonly string[] = [],
   ): Promise<readonly string[]> {
     if (old.exitCode === null || missesCoverageOnly(old) || (old.status === 'green' && old.tests === null)) return [];
     const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
     const failed = wanted(this.#failures(old, now));
-    if (failed.length > 0 && (await this.#hasRun(old, failed.includes(WHOLE), hasNewTests))) return failed;
+    if (failed.length > 0 && (await this.#hasRun(old, failed.includes(WHOLE_CHECK), hasNewTests))) return failed;
     const isRepaired = old.status !== 'green' && now.status === 'green';
-    const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE] : [];
+    const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE_CHECK] : [];
     this.#keepUnproven(now.check, [...failed, ...wanted(absent)]);
     return [];
   }
 
   /** Returns false if the failures in `old` may be caused only by missing code, names or packages. */
   async #hasRun(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
-    const output = await this.#outputOf(old);
+    const output = await this.#readOutput(old);
     const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
     if (changesPackages && isWhole && hasNewTests) return false;
-    if ((changesPackages || (isWhole && countsOf(old) === null)) && hasCompileError(output)) return false;
-    return !(await (await this.#addedCode()).explains(output, hasNewTests));
+    if ((changesPackages || (isWhole && testCounts(old) === null)) && hasCompileError(output)) return false;
+    return !(await (await this.#addedCode()).mayExplainFailure(output, hasNewTests));
   }
 
   /** Returns the tests that pass in `now`, but passed neither in the baseline nor in `old`. */
-  #newPassing(now: Described, old: Verdict | null): string[] {
+  #newPassing(now: VerdictWithSpec, old: Verdict | null): string[] {
     const before = this.#runs.accepted.compared.find(({ after }) => after === now)?.before ?? null;
     const known = new Set([...passingToo(before, now), ...passingToo(old, now)]);
-    return testsIn(now, 'pass').filter((test) => !known.has(test));
+    return testsInState(now, 'pass').filter((test) => !known.has(test));
   }
 
   #keepUnproven(check: string, tests: readonly string[]): void {
     const unstable = new Set(this.#runs.unstable);
-    const steady = tests.filter((test) => !unstable.has(named(check, [test])[0]!));
-    if (steady.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...steady]));
+    const stable = tests.filter((test) => !unstable.has(qualifiedNames(check, [test])[0]!));
+    if (stable.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...stable]));
   }
 
   /** Returns the tests that pass in `now` and are reported as failed in `old`, excluding files that failed to load. */
   #failures(old: Verdict, now: Verdict): readonly string[] {
-    const { tests, whole } = proofOf(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
+    const { tests, whole } = findProof(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
     const ran = tests.filter((test) => !old.findings.some((finding) => finding.startsWith(`${test}: `)));
     if (tests.length > 0 || !whole) return ran;
     const loads = old.findings.every((finding) => now.findings.includes(finding));
-    return loads && (countsOf(now) === null || (countsOf(old)?.failed ?? 0) > 0) ? [WHOLE] : [];
+    return loads && (testCounts(now) === null || (testCounts(old)?.failed ?? 0) > 0) ? [WHOLE_CHECK] : [];
   }
 
   /** Finds unproven tests that run and fail, twice, when the new functions are emptied. */
@@ -233,8 +233,8 @@ export class Proof {
     if (tree === null) return [];
     const { taskChecks } = this.#runs.accepted;
     const proved = (emptied: Verdict): string[] =>
-      this.#failures(emptied, this.#now(emptied.check)).filter((test) => this.#unproven.get(emptied.check)!.has(test));
-    const verdicts = await this.#runs.verdicts(tree, [...this.#sharedSpecs(), ...taskChecks.map(limited)], {
+      this.#failures(emptied, this.#currentVerdict(emptied.check)).filter((test) => this.#unproven.get(emptied.check)!.has(test));
+    const verdicts = await this.#runs.verdicts(tree, [...this.#sharedSpecs(), ...taskChecks.map(withTrialTimeout)], {
       wants: ({ name }) => this.#unproven.has(name),
       blames: (emptied) => proved(emptied).length > 0,
     });
@@ -242,25 +242,25 @@ export class Proof {
     for (const emptied of verdicts?.values() ?? []) {
       const tests = proved(emptied);
       const isOwn = taskChecks.some(({ check }) => check === emptied.check);
-      if (tests.includes(WHOLE)) {
+      if (tests.includes(WHOLE_CHECK)) {
         // A failure of the whole check needs more support. The script may have stopped at a linter, or existing tests may fail
         // because existing code calls the new functions.
-        const output = await this.#outputOf(emptied);
-        const ran = countsOf(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
+        const output = await this.#readOutput(emptied);
+        const ran = testCounts(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
         const { failing = [] } = emptied;
-        if (!ran || !(isOwn || failing.length === 0 || failing.some((test) => added.addsToTests(titleOf(test))))) continue;
+        if (!ran || !(isOwn || failing.length === 0 || failing.some((test) => added.addsToTests(testTitle(test))))) continue;
       }
-      found.push(...named(emptied.check, isOwn && tests.length > 0 ? [WHOLE] : tests));
+      found.push(...qualifiedNames(emptied.check, isOwn && tests.length > 0 ? [WHOLE_CHECK] : tests));
     }
     return found;
   }
 
   #sharedSpecs(): work.CheckSpec[] {
-    return this.#runs.accepted.compared.flatMap(({ after }) => (after === null ? [] : limited(after)));
+    return this.#runs.accepted.compared.flatMap(({ after }) => (after === null ? [] : withTrialTimeout(after)));
   }
 
   /** Returns a check's verdict on the changed tree. */
-  #now(check: string): Described {
+  #currentVerdict(check: string): VerdictWithSpec {
     const { compared, taskChecks } = this.#runs.accepted;
     return [...compared.flatMap(({ after }) => after ?? []), ...taskChecks].find((verdict) => verdict.check === check)!;
   }
@@ -270,13 +270,13 @@ export class Proof {
   }
 
   /** Returns a verdict's full output, or only its tail if the output is no longer stored. */
-  async #outputOf({ output, tail }: Verdict): Promise<string> {
+  async #readOutput({ output, tail }: Verdict): Promise<string> {
     const whole = output === null ? null : await this.#runs.io.blobs.get(output).catch(() => null);
     return whole?.toString('utf8') ?? tail;
   }
 }
 
-function limited({ spec, durationMs }: Described): work.CheckSpec {
+function withTrialTimeout({ spec, durationMs }: VerdictWithSpec): work.CheckSpec {
   return { ...spec, timeout: Math.min(spec.timeout, Math.max(OLD_CODE_TIMEOUT_MS_MIN, OLD_CODE_TIME_FACTOR * durationMs)) };
 }
 
@@ -287,6 +287,6 @@ function passingToo(other: Verdict | null, now: Verdict): string[] {
   );
 }
 
-function named(check: string, tests: readonly string[]): string[] {
-  return tests.map((test) => (test === WHOLE ? check : `${check}: ${test}`));
+function qualifiedNames(check: string, tests: readonly string[]): string[] {
+  return tests.map((test) => (test === WHOLE_CHECK ? check : `${check}: ${test}`));
 }

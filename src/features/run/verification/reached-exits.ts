@@ -17,8 +17,8 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
     ...compared.flatMap(({ before, after }) => (before?.status === 'green' && after !== null ? [after] : [])),
     ...guards,
   ];
-  const blind = passed.filter((verdict) => isBlind(verdict, verdict.spec)).map(({ spec }) => spec);
-  if (blind.length === 0) return [];
+  const opaqueChecks = passed.filter((verdict) => reportsNoTests(verdict, verdict.spec)).map(({ spec }) => spec);
+  if (opaqueChecks.length === 0) return [];
   const code = files.filter(({ path, after }) => after !== null && isCode(path));
   await trees.load(code.flatMap(({ before, after, renamedFrom }) => [before, after, renamedFrom]));
   const edits = new Map<string, ChangedFile['after']>();
@@ -31,7 +31,7 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
   const verdicts = await runs.verdicts(
     await trees.edited(newTree, edits),
     all.map(({ spec }) => spec),
-    { wants: (spec) => blind.includes(spec), blames: ({ status }) => status !== 'green' },
+    { wants: (spec) => opaqueChecks.includes(spec), blames: ({ status }) => status !== 'green' },
   );
   const paths = [...edits.keys()].join(', ');
   return [...(verdicts?.values() ?? [])]
@@ -46,7 +46,7 @@ export async function reachedExits(runs: TrialRuns, { trees, newTree, files }: C
  * Whether a passing check reports no individual tests. node:test reports a file of top-level assertions as one test named after
  * the file, which does not count.
  */
-function isBlind({ status, tests, counts }: Verdict, { command }: work.CheckSpec): boolean {
+function reportsNoTests({ status, tests, counts }: Verdict, { command }: work.CheckSpec): boolean {
   if (status !== 'green' || checksStyle(command) || inspectsFiles(command)) return false;
   return tests === null ? counts === null : Object.keys(tests).some((name) => /^\S+\.[cm]?[jt]s$/.test(name));
 }

@@ -9,28 +9,28 @@ import { readCommit } from '../adapters/repository/commits.ts';
 import { commitTree, mergeTrees, runtimeGit } from '../adapters/repository/compose.ts';
 import { resolveConflicts } from '../adapters/repository/resolve.ts';
 import { matchesAny } from '../adapters/repository/take.ts';
-import { filesOf } from '../adapters/repository/trees.ts';
-import { generate, type Generated, type GeneratorNeeds } from './generator.ts';
+import { listTreeFiles } from '../adapters/repository/trees.ts';
+import { generate, type Generated, type GeneratorDependencies } from './generator.ts';
 import { screenOutput } from './screened-output.ts';
 
 type Baseline = ActivityFunction<work.BaselinePayload, work.BaselineResult>;
 type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
-type Needs = GeneratorNeeds & { readonly pure: PureThread };
+type Dependencies = GeneratorDependencies & { readonly pure: PureThread };
 type Settings = NonNullable<work.ComposePayload['regenerate']>;
 
 const FILES_LISTED = 20;
 const CAUSE_MAX = 450;
 
-export function regenerating(needs: Needs, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
-  const plain = composeActivity(needs);
+export function regenerating(deps: Dependencies, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
+  const plain = composeActivity(deps);
   return {
     compose: (payload, io) =>
-      payload.regenerate === undefined ? plain(payload, io) : compose(needs, payload, payload.regenerate, io),
+      payload.regenerate === undefined ? plain(payload, io) : compose(deps, payload, payload.regenerate, io),
     // Run the command in the baseline, so that a broken one is found before any money is spent on agents.
     baseline: async (payload, io) => {
       const measured = await baseline(payload, io);
       if (payload.regenerate === undefined) return measured;
-      const generated = await generate(needs, { ...payload, ...payload.regenerate }, io);
+      const generated = await generate(deps, { ...payload, ...payload.regenerate }, io);
       if (generated.ok) return measured;
       const unusable = {
         check: 'regenerate',
@@ -43,41 +43,41 @@ export function regenerating(needs: Needs, baseline: Baseline): { readonly basel
 }
 
 async function compose(
-  needs: Needs,
+  deps: Dependencies,
   payload: work.ComposePayload,
   settings: Settings,
   io: ActivityIo,
 ): Promise<work.ComposeResult> {
-  const through = await runtimeGit(io, needs.places, payload);
-  const run = (tree: string): Promise<Generated> => generate(needs, { ...payload, ...settings, tree }, io);
-  const onto = (await readCommit(io, payload.onto, through)).tree;
-  const merged = await mergeTrees(io, through, payload);
+  const gitOptions = await runtimeGit(io, deps.places, payload);
+  const run = (tree: string): Promise<Generated> => generate(deps, { ...payload, ...settings, tree }, io);
+  const onto = (await readCommit(io, payload.onto, gitOptions)).tree;
+  const merged = await mergeTrees(io, gitOptions, payload);
   const conflicts = merged.ok ? [] : merged.conflicts;
   const resolved = (side: 'ours' | 'theirs'): Promise<string | null> =>
-    resolveConflicts(io, through, { ...payload, tree: merged.tree, conflicts }, side);
+    resolveConflicts(io, gitOptions, { ...payload, tree: merged.tree, conflicts }, side);
   if (!conflicts.every(matchesAny(settings.paths))) return { ok: false, conflicts };
   const tree = merged.ok ? merged.tree : await resolved('ours');
   if (tree === null || (merged.ok && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
 
   const generated = await run(tree);
-  if (!merged.ok && !(await losesNothing(generated, tree, await resolved('theirs'), run))) return { ok: false, conflicts };
+  if (!merged.ok && !(await overwritesConflicts(generated, tree, await resolved('theirs'), run))) return { ok: false, conflicts };
   if (!generated.ok) {
     const failed = {
       cause: generated.cause.slice(0, CAUSE_MAX).replace(/\p{Cs}$/u, ''),
       output: generated.output,
       byChange: generated.started && (await run(onto)).ok,
     };
-    const composed = await commitTree(io, needs.places, payload, tree);
+    const composed = await commitTree(io, deps.places, payload, tree);
     return composed.ok ? { ...composed, regeneration: { files: [], filesTotal: 0, failed } } : composed;
   }
-  const composed = await commitTree(io, needs.places, payload, generated.tree);
+  const composed = await commitTree(io, deps.places, payload, generated.tree);
   if (!composed.ok) return { ...composed, undone: tree !== onto };
   if (generated.tree === tree) return composed;
-  const [before, after] = await Promise.all([filesOf(io, through, tree), filesOf(io, through, generated.tree)]);
+  const [before, after] = await Promise.all([listTreeFiles(io, gitOptions, tree), listTreeFiles(io, gitOptions, generated.tree)]);
   const files = [...new Set([...before.keys(), ...after.keys()])].filter((path) => before.get(path) !== after.get(path));
   const { repository, screening } = payload;
   const screened =
-    screening && (await screenOutput(needs.pure, { ...screening, repository, before: tree, after: generated.tree }, through, io));
+    screening && (await screenOutput(deps.pure, { ...screening, repository, before: tree, after: generated.tree }, gitOptions, io));
   return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length, ...screened } };
 }
 
@@ -85,7 +85,7 @@ async function compose(
  * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. A file may be only partly
  * generated, like a README with a table of contents, and a conflict in its hand-written part is real.
  */
-async function losesNothing(
+async function overwritesConflicts(
   generated: Generated,
   ours: string,
   theirs: string | null,

@@ -12,18 +12,18 @@ const VERDICT = /^[\s*_`#>]*VERDICT[\s*_`]*:[\s*_`]*(PASS|HOLD)\b[\s*_`:.,-]*(.*
 export function reviewerActivity(table: WorkTable): ActivityFunction<work.ReviewerPayload, work.ReviewerResult> {
   return async ({ base, change, patch, setup, ...payload }, io) => {
     const { run, repository, task, fence, sandbox } = payload;
-    const place = { run, task: `${task.id} (review)`, fence };
-    const workspace = await table['work.workspace']({ ...place, repository, base, from: change, setup, sandbox }, io);
+    const attempt = { run, task: `${task.id} (review)`, fence };
+    const workspace = await table['work.workspace']({ ...attempt, repository, base, from: change, setup, sandbox }, io);
     try {
       const text = reviewPrompt(task, await io.blobs.get(patch));
       const result = await table['work.agent'](
         { ...payload, task: { ...task, text }, workspace: workspace.path, failures: [], session: null, role: 'reviewer' },
         io,
       );
-      return { ...result, hold: holdOf(result) };
+      return { ...result, hold: holdReason(result) };
     } finally {
       // Ignore failures. A leftover workspace is deleted with the run's other clones.
-      await table['work.discard'](place, io).catch(() => null);
+      await table['work.discard'](attempt, io).catch(() => null);
     }
   };
 }
@@ -46,7 +46,7 @@ function reviewPrompt({ title, text }: work.TaskSpec, patch: Buffer): string {
  * Returns the reason if the reviewer completed its review and held the change. Returns null if it passed the change or gave no
  * verdict.
  */
-export function objectionOf(result: work.ReviewerResult): string | null {
+export function reviewerObjection(result: work.ReviewerResult): string | null {
   const { ended, exitCode, said, tail, touched, provider, hold } = result;
   const isVerdict = VERDICT.test((said ?? tail).trim().split('\n').at(-1)!);
   return isVerdict && ended === 'exit' && exitCode === 0 && touched.length === 0 && provider === undefined ? hold : null;
@@ -56,13 +56,13 @@ export function objectionOf(result: work.ReviewerResult): string | null {
  * Returns why the change must be held for a person, or null. A change passes only if the reviewer exits normally with a passing
  * verdict on its last line.
  */
-export function holdOf({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
+export function holdReason({ ended, exitCode, said, tail, touched }: work.AgentResult): string | null {
   if (touched.length > 0) return `it changed the repository: ${touched.join(', ')}`;
-  const words = (said ?? tail).trim();
-  const last = words.slice(words.lastIndexOf('\n') + 1);
+  const message = (said ?? tail).trim();
+  const last = message.slice(message.lastIndexOf('\n') + 1);
   if (ended !== 'exit' || exitCode !== 0)
     return `it did not finish (${ended === 'exit' ? `exit code ${exitCode}` : ended}): ${last}`;
   const [, verdict, reason = ''] = VERDICT.exec(last) ?? [];
   if (verdict === undefined) return `it gave no verdict: ${last}`;
-  return verdict.toUpperCase() === 'PASS' ? null : reason.trim() || words.slice(-400);
+  return verdict.toUpperCase() === 'PASS' ? null : reason.trim() || message.slice(-400);
 }

@@ -5,7 +5,7 @@ import { checkOutTree } from '../adapters/index.ts';
 import { baselineActivity, checkActivity, Checks } from '../io/index.ts';
 import type { CheckRules } from '../io/checks/index.ts';
 import { failureText } from '../core/landing/failure-text.ts';
-import { judge } from '../core/landing/landing-rule.ts';
+import { findRegressions } from '../core/landing/landing-rule.ts';
 import { examineChange } from './examine-change.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
@@ -19,14 +19,14 @@ const failure = (violations: readonly work.Violation[], verdicts: readonly work.
   failureText({ violations, verdicts });
 
 export function runChecks({ places, passEnv, access, say }: WorkTableOptions): RunChecks {
-  const checksOf = new Map<string, Checks>();
+  const checksByRepository = new Map<string, Checks>();
   /** One `Checks` instance per repository, because it serializes checks that conflict with each other. */
   const checks = (repository: string): Checks => {
-    let found = checksOf.get(repository);
+    let found = checksByRepository.get(repository);
     if (found === undefined) {
       const checkout = (tree: string, into: string, io: ActivityIo): Promise<void> => checkOutTree(repository, tree, into, io);
       const onVerdict = (verdict: work.VerdictSummary): void => say({ kind: 'verdict', verdict });
-      checksOf.set(repository, (found = new Checks({ places, checkout, passEnv, access, onVerdict })));
+      checksByRepository.set(repository, (found = new Checks({ places, checkout, passEnv, access, onVerdict })));
     }
     return found;
   };
@@ -36,7 +36,7 @@ export function runChecks({ places, passEnv, access, say }: WorkTableOptions): R
     check: (payload, io) => {
       const checker = checks(payload.repository);
       const examine: CheckRules['examine'] = (accepted) => examineChange(checker, accepted, io);
-      return checkActivity(checker, { judge, failureText: failure, examine })(payload, io);
+      return checkActivity(checker, { judge: findRegressions, failureText: failure, examine })(payload, io);
     },
   };
 }

@@ -5,18 +5,18 @@
 import type { work } from '../../../core/contracts/index.ts';
 import type { PureThread } from '../../../runtime/embedded/index.ts';
 import type { GitIo } from '../adapters/index.ts';
-import { failure, git, repositoryAt } from '../adapters/repository/git.ts';
+import { gitFailure, git, repositoryAt } from '../adapters/repository/git.ts';
 import { isCode, isTestFile } from '../core/screening/file-roles.ts';
 import type { NewCodeFindings, Screening } from '../core/screening/screen.ts';
 import { type Branch, searchTerms } from '../core/screening/special-cases.ts';
-import type { ScreenQuestion } from '../pure-functions.ts';
+import type { ScreenInput } from '../pure-functions.ts';
 import { readChange, readVersions } from './change-context.ts';
 
 export interface Screened extends Pick<Screening, 'violations' | 'review' | 'altersChecks'> {
   readonly flagged: readonly work.ReviewReason[];
 }
 
-type Place = Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards' | 'waivesNothing'> & {
+type ScreeningTarget = Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards' | 'waivesNothing'> & {
   readonly spec: Pick<work.TaskSpec, 'title' | 'text' | 'claims' | 'checks'>;
 };
 
@@ -25,22 +25,22 @@ const TEST_PATHS = [':(icase)*test*', ':(icase)*spec*', ':(icase)*e2e*', ':(icas
 
 export async function screenChange(
   pure: Pick<PureThread, 'run'>,
-  place: Place,
+  target: ScreeningTarget,
   taken: Pick<work.TakeResult, 'commit' | 'files'> & { readonly patch: Uint8Array },
   io: GitIo,
 ): Promise<Screened> {
   const { commit, files, patch } = taken;
-  const { spec, waivesNothing = false } = place;
+  const { spec, waivesNothing = false } = target;
   const task = `${spec.title}\n${spec.text}`;
-  const { mayAlterChecks, ...context } = await readChange(place, taken, io);
-  const question: ScreenQuestion = { files, patch, task, claims: spec.claims, waivesNothing, ...context };
+  const { mayAlterChecks, ...context } = await readChange(target, taken, io);
+  const question: ScreenInput = { files, patch, task, claims: spec.claims, waivesNothing, ...context };
   const { violations, review, altersChecks, mayBeFlagged, newLines } = (await pure.run('screen', question)) as Screening;
-  const versions = await readVersions(place, commit, [...mayBeFlagged, ...newLines.keys()], io);
+  const versions = await readVersions(target, commit, [...mayBeFlagged, ...newLines.keys()], io);
   const toFlag = new Map(mayBeFlagged.map((path) => [path, versions.get(path)!]));
   const flags = toFlag.size === 0 ? [] : ((await pure.run('flagChange', toFlag)) as work.ReviewReason[]);
   const { review: faked = [], branches = [] } =
     newLines.size === 0 ? {} : ((await pure.run('screenNewCode', { newLines, versions, task })) as NewCodeFindings);
-  const tests = await testsAbout(branches, place, commit, io);
+  const tests = await testsMentioning(branches, target, commit, io);
   const cases = tests.size === 0 ? [] : ((await pure.run('specialCases', { branches, tests })) as work.ReviewReason[]);
   return {
     violations,
@@ -51,17 +51,17 @@ export async function screenChange(
 }
 
 /** Reads the commit's test files, old and new, that mention the values that these new conditional branches compare against. */
-async function testsAbout(branches: readonly Branch[], place: Place, commit: string, io: GitIo): Promise<Map<string, string>> {
+async function testsMentioning(branches: readonly Branch[], target: ScreeningTarget, commit: string, io: GitIo): Promise<Map<string, string>> {
   if (branches.length === 0) return new Map();
-  const { commonDir } = await repositoryAt(io, place.repository);
+  const { commonDir } = await repositoryAt(io, target.repository);
   const options = { cwd: commonDir, gitDir: commonDir, stdin: `${[...new Set(branches.flatMap(searchTerms))].join('\n')}\n` };
   const args = ['--no-literal-pathspecs', 'grep', '-l', '-z', '-I', '-F', '-f', '-', commit, '--', ...TEST_PATHS];
   const found = await git(io, args, options);
-  if (found.code > 1) throw failure(args, options, found);
+  if (found.code > 1) throw gitFailure(args, options, found);
   const paths = found.out
     .split('\0')
     .map((name) => name.slice(commit.length + 1))
     .filter((path) => isCode(path) && (isTestFile(path) || path.endsWith('.rs')));
-  const versions = await readVersions({ ...place, base: commit }, commit, paths, io);
+  const versions = await readVersions({ ...target, base: commit }, commit, paths, io);
   return new Map([...versions].map(([path, { after }]) => [path, after ?? '']));
 }

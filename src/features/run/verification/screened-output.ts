@@ -4,12 +4,12 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
-import { commitOf, writeCommit } from '../adapters/repository/commits.ts';
+import { buildCommit, writeCommit } from '../adapters/repository/commits.ts';
 import type { GitOptions } from '../adapters/repository/git.ts';
-import { diffOf } from '../adapters/repository/take.ts';
+import { diffTrees } from '../adapters/repository/take.ts';
 import { boundedReasons } from '../core/landing/review.ts';
 import type { Screening } from '../core/screening/screen.ts';
-import type { ScreenQuestion } from '../pure-functions.ts';
+import type { ScreenInput } from '../pure-functions.ts';
 import { readChange, readVersions } from './change-context.ts';
 
 export interface Output extends work.OutputScreening {
@@ -27,12 +27,12 @@ const USUAL_IN_OUTPUT: ReadonlySet<work.ReviewKind> = new Set(['suppression', 'u
 export async function screenOutput(
   pure: PureThread,
   { repository, before, after, checks, commands, claims, hold }: Output,
-  through: GitOptions & { readonly objects: string },
+  gitOptions: GitOptions & { readonly objects: string },
   io: ActivityIo,
 ): Promise<Pick<work.Regeneration, 'review' | 'altersChecks'>> {
-  const { files, diff } = await diffOf(io, through, before, after);
+  const { files, diff } = await diffTrees(io, gitOptions, before, after);
   const standIn = (tree: string): Promise<string> =>
-    writeCommit(through.objects, commitOf({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }), false);
+    writeCommit(gitOptions.objects, buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }), false);
   const [base, commit] = await Promise.all([standIn(before), standIn(after)]);
   const place = { repository, base };
   const { mayAlterChecks, ...context } = await readChange(
@@ -40,7 +40,7 @@ export async function screenOutput(
     { commit, files },
     io,
   );
-  const question: ScreenQuestion = { files, patch: diff ?? new Uint8Array(), claims, ...context };
+  const question: ScreenInput = { files, patch: diff ?? new Uint8Array(), claims, ...context };
   const found = (await pure.run('screen', question)) as Screening;
   const versions = await readVersions(place, commit, hold.length === 0 ? [] : found.mayBeFlagged, io);
   const flagged = versions.size === 0 ? [] : ((await pure.run('flagChange', versions)) as work.ReviewReason[]);

@@ -13,7 +13,7 @@ const REGENERATE_TIMEOUT_MS = 600_000;
 
 export function screeningSettings(request: RunRequest): Outcome<Pick<work.RunSpec, 'hold' | 'quarantine' | 'regenerate'>> {
   const { hold = [], quarantine = 0, regenerate } = request;
-  const problem = problemOf(request);
+  const problem = findSettingsProblem(request);
   if (problem !== null) return refuse('missing', problem, [], 'correct that setting; nothing was started');
   const value = { ...(hold.length === 0 ? {} : { hold: [...new Set(hold)] }), ...(quarantine === 0 ? {} : { quarantine }) };
   if (regenerate === undefined) return { ok: true, value };
@@ -21,7 +21,7 @@ export function screeningSettings(request: RunRequest): Outcome<Pick<work.RunSpe
   return { ok: true, value: { ...value, regenerate: { command, paths: [...paths], timeout: timeoutMs } } };
 }
 
-function problemOf({ hold = [], quarantine = 0, regenerate }: RunRequest): string | null {
+function findSettingsProblem({ hold = [], quarantine = 0, regenerate }: RunRequest): string | null {
   const unknown = hold.find((kind) => !FLAG_KINDS.includes(kind));
   if (unknown !== undefined) return `hold: "${unknown}" is not one of ${FLAG_KINDS.join(', ')}`;
   if (!Number.isSafeInteger(quarantine) || quarantine < 0)

@@ -3,13 +3,13 @@
  * tests from the other.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import type { ChangedFile, FileVersion, Trees } from '../io/checks/mixed-trees.ts';
+import type { ChangedFile, FileVersion, TreeEditor } from '../io/checks/mixed-trees.ts';
 import { type CheckUse, definesCheck } from '../core/screening/check-scripts.ts';
 import { baseName, isDocument, isLockFile, isManifest, isTestData, isTestFile } from '../core/screening/file-roles.ts';
-import { type Mixer, mixerOf } from '../core/screening/mixed-files.ts';
+import { type Mixer, mixerForPath } from '../core/screening/mixed-files.ts';
 
 export interface Change {
-  readonly trees: Trees;
+  readonly trees: TreeEditor;
   readonly oldTree: string;
   readonly newTree: string;
   readonly files: readonly ChangedFile[];
@@ -31,13 +31,13 @@ export interface Swapped {
 export async function swapTests(
   change: Change,
   use: CheckUse,
-  codeOf: 'before' | 'after',
-  given?: ReadonlyMap<string, 'code' | 'settings'>,
+  codeSide: 'before' | 'after',
+  roleOverrides?: ReadonlyMap<string, 'code' | 'settings'>,
 ): Promise<Swapped> {
   const { trees, files } = change;
-  const testsOf = codeOf === 'after' ? 'before' : 'after';
+  const testSide = codeSide === 'after' ? 'before' : 'after';
   const named = filesNamedByTests(change.verdicts);
-  const roles = files.map((file) => ({ file, role: given?.get(file.path) ?? roleOf(file.path, use, named) }));
+  const roles = files.map((file) => ({ file, role: roleOverrides?.get(file.path) ?? classifyFile(file.path, use, named) }));
   await trees.load(
     roles.flatMap(({ file, role }) => (typeof role === 'object' ? [file.before, file.after, file.renamedFrom] : [])),
   );
@@ -46,18 +46,18 @@ export async function swapTests(
   const swapped: Record<Mixer['holds'], ChangedFile[]> = { tests: [], settings: [] };
   for (const { file, role } of roles) {
     if (role === 'code') continue;
-    const version = typeof role === 'string' ? file[testsOf] : await mixed(file, role);
-    if (version === file[codeOf]) continue;
+    const version = typeof role === 'string' ? file[testSide] : await mixVersions(file, role);
+    if (version === file[codeSide]) continue;
     edits.set(file.path, version);
     swapped[typeof role === 'string' ? role : role.holds].push(file);
   }
-  const [ours, theirs] = codeOf === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
-  const isWhole = files.every((file) => edits.get(file.path) === file[testsOf]);
+  const [ours, theirs] = codeSide === 'after' ? [change.newTree, change.oldTree] : [change.oldTree, change.newTree];
+  const isWhole = files.every((file) => edits.get(file.path) === file[testSide]);
   return { ...swapped, tree: isWhole ? theirs : await trees.edited(ours, edits) };
 
-  async function mixed(file: ChangedFile, mixer: Mixer): Promise<FileVersion | null> {
-    const own = file[codeOf];
-    const counterpart = file[testsOf] ?? file.renamedFrom;
+  async function mixVersions(file: ChangedFile, mixer: Mixer): Promise<FileVersion | null> {
+    const own = file[codeSide];
+    const counterpart = file[testSide] ?? file.renamedFrom;
     // For a file that exists on only one side, inline tests are removed, but a manifest keeps its scripts.
     const [code, other] = [trees.text(own), counterpart === undefined && mixer.holds === 'tests' ? '' : trees.text(counterpart)];
     if (own === null || code === null || other === null) return own;
@@ -67,12 +67,12 @@ export async function swapTests(
   }
 }
 
-function roleOf(path: string, use: CheckUse, named: ReadonlySet<string>): 'code' | Mixer['holds'] | Mixer {
-  const holdsTests = named.has(baseName(path));
-  if ((isManifest(path) || isLockFile(path)) && !isTestData(path)) return mixerOf(path, false) ?? 'code';
-  if (isTestFile(path) || (holdsTests && isDocument(path))) return 'tests';
+function classifyFile(path: string, use: CheckUse, named: ReadonlySet<string>): 'code' | Mixer['holds'] | Mixer {
+  const containsTests = named.has(baseName(path));
+  if ((isManifest(path) || isLockFile(path)) && !isTestData(path)) return mixerForPath(path, false) ?? 'code';
+  if (isTestFile(path) || (containsTests && isDocument(path))) return 'tests';
   if (definesCheck(path, use)) return 'settings';
-  return mixerOf(path, holdsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ?? 'code';
+  return mixerForPath(path, containsTests || use.words?.has('doctest') === true || use.words?.has('doctest-modules') === true) ?? 'code';
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
-import { type Accepted, type Checks, runChecks, Trees, type Verdict } from '../io/index.ts';
+import { type Accepted, type Checks, runChecks, TreeEditor, type Verdict } from '../io/index.ts';
 import { readTree } from '../adapters/repository/read-tree.ts';
 import type { CheckUse } from '../core/screening/check-scripts.ts';
 import { previousFailures } from '../core/landing/test-review.ts';
@@ -27,7 +27,7 @@ export class TrialRuns {
   readonly flaky: string[] = [];
   readonly #checks: Checks;
   readonly #persistent = new Set<string>();
-  #trees: Promise<Trees> | null = null;
+  #trees: Promise<TreeEditor> | null = null;
 
   constructor(checks: Checks, accepted: Accepted, io: ActivityIo) {
     this.#checks = checks;
@@ -40,8 +40,8 @@ export class TrialRuns {
     return [...this.accepted.unstable, ...this.flaky].filter((name) => !this.#persistent.has(name));
   }
 
-  trees(): Promise<Trees> {
-    return (this.#trees ??= Trees.open(this.io, this.#checks.options.places, this.accepted.payload));
+  trees(): Promise<TreeEditor> {
+    return (this.#trees ??= TreeEditor.open(this.io, this.#checks.options.places, this.accepted.payload));
   }
 
   async change(oldTree: string, newTree: string): Promise<Change> {
@@ -51,7 +51,7 @@ export class TrialRuns {
   }
 
   /** Returns the scripts, files and tools that these checks use in a commit or tree. */
-  async use(tree: string, specs: readonly work.CheckSpec[]): Promise<CheckUse> {
+  async checkUse(tree: string, specs: readonly work.CheckSpec[]): Promise<CheckUse> {
     return readCheckUse(await readTree(this.io, this.accepted.payload.repository, tree), specs);
   }
 

@@ -4,7 +4,7 @@ import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { copyGrantedFiles, grantedFiles, grantedFilesStamp } from '../adapters/environment/granted-files.ts';
-import { checkedAccess, grantsOf, hiddenLoginNotes } from './access.ts';
+import { checkedAccess, resolveGrants, hiddenLoginNotes } from './access.ts';
 
 const base = mkdtempSync(join(tmpdir(), 'skein-access-'));
 const repository = join(base, 'repo');
@@ -21,7 +21,7 @@ const access = (given: object) => ({ read: [], files: [], services: [], ...given
 
 it('reads paths, ports and sockets in every documented form', () => {
   const given = access({ read: ['~/.aws', '.env', '/etc/x'], services: ['5432', 'localhost:5432', '[::1]:80', 'run/db.sock'] });
-  expect(grantsOf(given, '/r')).toEqual({
+  expect(resolveGrants(given, '/r')).toEqual({
     read: [join(homedir(), '.aws'), '/r/.env', '/etc/x'],
     ports: [5432, 80],
     sockets: ['/r/run/db.sock'],

@@ -5,8 +5,8 @@
 import { homedir } from 'node:os';
 import { isAbsolute, join, posix, resolve } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { presetBehind } from '../adapters/agents/presets/preset-table.ts';
-import { loginOf } from '../adapters/agents/presets/presets.ts';
+import { presetForAgent } from '../adapters/agents/presets/preset-table.ts';
+import { detectLogin } from '../adapters/agents/presets/presets.ts';
 import { ignoredMatching } from '../adapters/environment/granted-files.ts';
 import { entryAt, realPath, within } from '../../../runtime/embedded/paths.ts';
 import type { Outcome, Problem } from '../../../platform/types.ts';
@@ -28,12 +28,12 @@ const SETTINGS = {
   services: 'sandbox.services (--sandbox-service)',
 } as const;
 
-export function grantsOf(access: work.Access | undefined, repository: string): Grants {
+export function resolveGrants(access: work.Access | undefined, repository: string): Grants {
   const { read = [], services = [] } = access ?? {};
   return {
     read: read.map((path) => absolute(path, repository)),
-    ports: [...new Set(services.flatMap((service) => portOf(service) ?? []))],
-    sockets: services.filter((service) => portOf(service) === null).map((path) => absolute(path, repository)),
+    ports: [...new Set(services.flatMap((service) => parsePort(service) ?? []))],
+    sockets: services.filter((service) => parsePort(service) === null).map((path) => absolute(path, repository)),
   };
 }
 
@@ -79,12 +79,12 @@ export function hiddenLoginNotes(
   env: Readonly<Record<string, string | undefined>>,
 ): string[] {
   if (sandbox !== 'full') return [];
-  const granted = grantsOf(access, repository).read.flatMap((path) => realPath(path) ?? []);
+  const granted = resolveGrants(access, repository).read.flatMap((path) => realPath(path) ?? []);
   const presets = new Set(
-    [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap((agent) => presetBehind(agent)?.name ?? []),
+    [...agents, ...(reviewer === undefined ? [] : [reviewer])].flatMap((agent) => presetForAgent(agent)?.name ?? []),
   );
   return [...presets].flatMap((name) => {
-    const { seen, hidden } = loginOf(name, env);
+    const { seen, hidden } = detectLogin(name, env);
     const folder = hidden === null ? null : realPath(join(env.HOME ?? homedir(), hidden.slice('~'.length)));
     if (folder === null || granted.some((path) => within(folder, path) || within(path, folder))) return [];
     return `${seen} is set, and the sandbox hides ${hidden}; if ${name} needs the credentials there, add --sandbox-read ${hidden}`;
@@ -103,7 +103,7 @@ function absolute(path: string, repository: string): string {
   return resolve(repository, path === '~' || path.startsWith('~/') ? join(homedir(), path.slice(1)) : path);
 }
 
-function portOf(service: string): number | null {
+function parsePort(service: string): number | null {
   const digits = PORT.exec(service)?.[1];
   return digits === undefined ? null : Number(digits);
 }
@@ -122,7 +122,7 @@ async function fileFault(pattern: string, repository: string): Promise<Fault | n
 }
 
 function serviceFault(service: string, repository: string): Fault | null {
-  const port = portOf(service);
+  const port = parsePort(service);
   if (port !== null) return port >= 1 && port <= 65_535 ? null : usage('a port is a number from 1 to 65535');
   const path = absolute(service, repository);
   const entry = entryAt(realPath(path) ?? path);

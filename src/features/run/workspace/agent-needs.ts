@@ -5,8 +5,8 @@
 import { dirname } from 'node:path';
 import { direct } from '../../../runtime/embedded/index.ts';
 import { childEnv, compareFingerprints, fingerprint, freePort } from '../adapters/index.ts';
-import { sharedOf } from '../io/index.ts';
-import type { AgentNeeds } from '../adapters/agents/activity.ts';
+import { sharedDirectory } from '../io/index.ts';
+import type { AgentActivityDependencies } from '../adapters/agents/activity.ts';
 import { LoopDetector } from '../../../core/budget/loop.ts';
 import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
@@ -14,14 +14,14 @@ import type { WorkTableOptions } from '../activity-options.ts';
 /** Refs that Skein itself moves while an agent runs, which the check ignores. */
 const RUNTIME_REFS = ['refs/heads/skein/', 'refs/skein/'];
 
-export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentNeeds {
+export function agentNeeds({ places, passEnv, services, meter, onUsage }: WorkTableOptions): AgentActivityDependencies {
   return {
     environment: async (names, temp) => ({
       ...childEnv({ from: process.env, temp, port: await freePort(), passEnv: [...passEnv, ...names] }),
       ...(await dependencyVariables(dirname(dirname(temp)))), // `temp` is two levels below the attempt's directory
       ...(await services().variables()),
     }),
-    shared: (run) => sharedOf(places, run),
+    shared: (run) => sharedDirectory(places, run),
     ...(meter === undefined ? {} : { meter: (task, name, budget) => meter.begin(task, name, budget) }),
     ...(onUsage === undefined ? {} : { onUsage }),
     loop: () => {

@@ -14,10 +14,10 @@ import type { Sandbox } from '../../../runtime/embedded/exec.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
 import { realPath, within } from '../../../runtime/embedded/paths.ts';
 import { writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
-import { grantsOf } from './access.ts';
+import { resolveGrants } from './access.ts';
 import { agentSandboxProblem } from './agent-sandbox.ts';
 import { withPrivateCopies } from './dependency-copies.ts';
-import { surveyor, type Surveyed, viewOf } from '../adapters/sandbox-paths.ts';
+import { cachedSurveyor, type RepositorySurvey, sandboxVisibility } from '../adapters/sandbox-paths.ts';
 
 export interface Confinement {
   readonly places: Places;
@@ -34,24 +34,24 @@ export function confiner({
   places,
   access,
 }: Confinement): (label: string, repository: string, io: ActivityIo, also?: readonly string[]) => ActivityIo {
-  const surveyed = surveyor();
+  const surveyed = cachedSurveyor();
   return (label, repository, io, also = []) => ({
     ...io,
-    exec: async (argv, { sandbox: asked, ...options }) => {
-      if (asked === undefined) return io.exec(argv, { ...options, label });
+    exec: async (argv, { sandbox: requested, ...options }) => {
+      if (requested === undefined) return io.exec(argv, { ...options, label });
       // This is checked when a run starts, but the run may be resumed on another machine or have remote workers.
-      const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], asked.mode);
+      const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], requested.mode);
       if (blocked !== null)
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
       const found = await surveyed(repository);
-      const copies = await withPrivateCopies(options, asked, { repository, prepared: places.prepared });
-      const { read, ports, sockets } = grantsOf(access, repository);
+      const copies = await withPrivateCopies(options, requested, { repository, prepared: places.prepared });
+      const { read, ports, sockets } = resolveGrants(access, repository);
       const store = join(places.prepared, 'caches');
       const warm = await warmCaches(
         { store, repository, manifests: found.manifests, env: process.env },
-        { ...options, sandbox: asked },
+        { ...options, sandbox: requested },
       );
-      const view = viewOf(argv, options.env, asked, {
+      const view = sandboxVisibility(argv, options.env, requested, {
         repository,
         found,
         also: [...also, places.prepared],
@@ -59,15 +59,15 @@ export function confiner({
         read,
       });
       const sandbox: Sandbox = {
-        ...asked,
+        ...requested,
         ...view,
-        writable: [...asked.writable, ...copies.writable],
-        layers: [...(asked.layers ?? []), ...dependencyLayers(repository, found, places, asked), ...warm.layers],
-        caches: [...(asked.caches ?? []), ...warm.caches],
-        ports: [...(asked.ports ?? []), ...ports],
-        sockets: [...(asked.sockets ?? []), ...sockets],
+        writable: [...requested.writable, ...copies.writable],
+        layers: [...(requested.layers ?? []), ...dependencyLayers(repository, found, places, requested), ...warm.layers],
+        caches: [...(requested.caches ?? []), ...warm.caches],
+        ports: [...(requested.ports ?? []), ...ports],
+        sockets: [...(requested.sockets ?? []), ...sockets],
       };
-      const env = { ...(asked.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...copies.env, ...warm.env };
+      const env = { ...(requested.mode === 'full' ? publicNpmSettings(view.hidden, store) : {}), ...copies.env, ...warm.env };
       try {
         return await io.exec(argv, { ...options, label, env, sandbox });
       } finally {
@@ -82,7 +82,7 @@ export function confiner({
  * Returns the dependency directories that a checkout links to. They need a writable layer, because tools write caches next to
  * their packages and fail if they cannot.
  */
-function dependencyLayers(repository: string, found: Surveyed, places: Places, { writable }: Sandbox): string[] {
+function dependencyLayers(repository: string, found: RepositorySurvey, places: Places, { writable }: Sandbox): string[] {
   const inside = found.dependencies.filter((path) => within(path, repository));
   return [
     ...(inside.length > LAYERS_MAX ? [repository] : inside),
@@ -97,9 +97,9 @@ function dependencyLayers(repository: string, found: Surveyed, places: Places, {
  * addresses.
  */
 function publicNpmSettings(hidden: readonly string[], store: string): Record<string, string> {
-  const own = realPath(process.env.NPM_CONFIG_USERCONFIG ?? process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'));
-  if (own === null || !hidden.includes(own)) return {};
-  const text = withoutSecrets(readFileSync(own, 'utf8'));
+  const userConfig = realPath(process.env.NPM_CONFIG_USERCONFIG ?? process.env.npm_config_userconfig ?? join(homedir(), '.npmrc'));
+  if (userConfig === null || !hidden.includes(userConfig)) return {};
+  const text = withoutSecrets(readFileSync(userConfig, 'utf8'));
   const file = join(store, `npmrc-${createHash('sha256').update(text).digest('hex').slice(0, 16)}`);
   if (!existsSync(file)) {
     mkdirSync(store, { recursive: true });

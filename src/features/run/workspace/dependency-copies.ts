@@ -44,7 +44,7 @@ export async function withPrivateCopies(
     return path !== env.HOME && from !== '' && existsSync(copy) ? copy : path;
   };
   // Make pnpm and uv copy packages. By default they hard-link to their store, and thereby to the user's installed files.
-  const unlinked = {
+  const copyModeEnv = {
     ...(existsSync(join(tree, 'pnpm-lock.yaml'))
       ? { npm_config_package_import_method: 'clone-or-copy', pnpm_config_package_import_method: 'clone-or-copy' }
       : {}),
@@ -53,5 +53,5 @@ export async function withPrivateCopies(
   const redirected = Object.entries(env).map(
     ([name, value]) => [name, value.split(delimiter).map(redirect).join(delimiter)] as const,
   );
-  return { env: { ...unlinked, ...Object.fromEntries(redirected) }, writable: copies.directories };
+  return { env: { ...copyModeEnv, ...Object.fromEntries(redirected) }, writable: copies.directories };
 }

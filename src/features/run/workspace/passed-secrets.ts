@@ -4,12 +4,12 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { settingNames } from '../adapters/agents/agent-variables.ts';
-import { presetBehind } from '../adapters/agents/presets/preset-table.ts';
+import { presetForAgent } from '../adapters/agents/presets/preset-table.ts';
 import type { ActivityFunction } from '../../../runtime/embedded/index.ts';
 import { secretsIn } from '../../../runtime/embedded/secrets/classify.ts';
 import { masked, maskedValue } from '../../../runtime/embedded/secrets/masked-io.ts';
 import { Masker } from '../../../runtime/embedded/secrets/masker.ts';
-import { refusingSecrets } from '../adapters/secret-changes.ts';
+import { withSecretRejection } from '../adapters/secret-changes.ts';
 import type { WorkTable } from '../activity-options.ts';
 
 /** Variables that package managers receive even if the user does not list them. Their URLs may contain a password. */
@@ -60,13 +60,13 @@ export class PassedSecrets {
       },
       'work.take': guarded((payload, io) => {
         const masker = this.#masker ?? (hasSecretFiles ? new Masker([]) : null);
-        return (masker === null ? take : refusingSecrets(take, masker))(payload, io);
+        return (masker === null ? take : withSecretRejection(take, masker))(payload, io);
       }),
     };
   }
 
   #includeAgent(agent: work.AgentSpec): void {
-    this.#include([...agent.passEnv, ...settingNames(presetBehind(agent), this.#env)]);
+    this.#include([...agent.passEnv, ...settingNames(presetForAgent(agent), this.#env)]);
   }
 
   #include(names: readonly string[]): void {

@@ -67,13 +67,13 @@ export interface WorkTotals {
 }
 
 const TABLE = fleet.DUTY_TABLE;
-const URGENT: readonly fleet.Urgency[] = ['critical', 'high', 'medium', 'low'];
-const WITHIN_MS = 600_000; // the timeout of a request that specifies none
+const URGENCY_ORDER: readonly fleet.Urgency[] = ['critical', 'high', 'medium', 'low'];
+const DEFAULT_TIMEOUT_MS = 600_000; // the timeout of a request that specifies none
 
 export class Duties {
   readonly #options: DutiesOptions;
   readonly #held = new Map<string, Duty>();
-  #ending = false;
+  #isRetiring = false;
   #completed = 0;
   #failed = 0;
   #latencyMs = 0;
@@ -116,7 +116,7 @@ export class Duties {
   }
 
   request(data: fleet.Requested, from: string, turn: Turn): void {
-    const { request_id: id, fence, need_type: capability = '', entity_id: entity = null, within_ms = WITHIN_MS, work } = data;
+    const { request_id: id, fence, need_type: capability = '', entity_id: entity = null, within_ms = DEFAULT_TIMEOUT_MS, work } = data;
     const { urgency = 'medium' } = data;
     const held = this.#held.get(id);
     const denial = this.#checkAccess(data, held?.capability ?? capability, from, turn);
@@ -130,7 +130,7 @@ export class Duties {
     if (refusal !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: refusal }, turn);
     const input = typeof work.input === 'string' ? work.input : JSON.stringify(work);
     const fresh = { at: turn.now, until: turn.now + within_ms, runs: 0, crashes: 0, running: false };
-    this.#put(id, { from, fence, capability, urgency, entity, input, ...fresh, ...traceOf(data) }, turn);
+    this.#put(id, { from, fence, capability, urgency, entity, input, ...fresh, ...traceFields(data) }, turn);
     this.startNext(turn);
   }
 
@@ -139,7 +139,7 @@ export class Duties {
     if (duty === undefined || duty.from !== from || duty.fence > fence || duty.cancelled === true) return;
     if (!duty.running) return this.#remove(id, turn);
     this.#put(id, { ...duty, cancelled: true }, turn);
-    turn.out.cancel(keyOf(id));
+    turn.out.cancel(activityKey(id));
   }
 
   outcome(id: string, fence: number, outcome: Outcome, turn: Turn): void {
@@ -149,7 +149,7 @@ export class Duties {
     else if (isInterruption(outcome)) this.#handBack(id, duty, turn);
     else if (outcome.status === 'unknown' && duty.crashes + 1 < CRASHES_MAX)
       this.#put(id, { ...duty, running: false, crashes: duty.crashes + 1 }, turn);
-    else this.#end(id, duty, wordsOf(outcome), turn);
+    else this.#end(id, duty, toOutcomeFields(outcome), turn);
     this.startNext(turn);
   }
 
@@ -160,7 +160,7 @@ export class Duties {
   startNext(turn: Turn): void {
     const mode = this.#options.mode();
     if (mode === null) return;
-    if (this.#ending || mode !== 'active') {
+    if (this.#isRetiring || mode !== 'active') {
       for (const [id, duty] of this.#held) if (!duty.running) this.#handBack(id, duty, turn);
       return;
     }
@@ -168,14 +168,14 @@ export class Duties {
     for (const { running } of this.#held.values()) if (running) free -= 1;
     if (free <= 0) return;
     const waiting = [...this.#held].filter(([, { running }]) => !running);
-    for (const [id, duty] of waiting.toSorted(([, a], [, b]) => URGENT.indexOf(a.urgency) - URGENT.indexOf(b.urgency))) {
+    for (const [id, duty] of waiting.toSorted(([, a], [, b]) => URGENCY_ORDER.indexOf(a.urgency) - URGENCY_ORDER.indexOf(b.urgency))) {
       if (free <= 0) return;
       free -= 1;
       const runs = duty.runs + 1;
       this.#put(id, { ...duty, runs, running: true }, turn);
       const { capability, input, entity, fence, until, from, correlation = null, caller = null } = duty;
       const payload: fleet.WorkCall = { capability, input, entity, fence, request: id, from, correlation, caller };
-      turn.out.perform(keyOf(id), { name: fleet.WORK_ACTIVITY, kind: 'once', payload, fence: runs, attempt: 1, deadline: until });
+      turn.out.perform(activityKey(id), { name: fleet.WORK_ACTIVITY, kind: 'once', payload, fence: runs, attempt: 1, deadline: until });
     }
   }
 
@@ -183,22 +183,22 @@ export class Duties {
    * If overloaded, returns some queued requests for which other shards have capacity. It picks the newest, which would wait
    * longest.
    */
-  relieve(hasPlace: (capability: string) => boolean, turn: Turn): void {
+  shedLoad(hasCapacity: (capability: string) => boolean, turn: Turn): void {
     if (this.loadPermille <= 1000) return;
-    const waiting = [...this.#held].filter(([, { running, capability }]) => !running && hasPlace(capability));
+    const waiting = [...this.#held].filter(([, { running, capability }]) => !running && hasCapacity(capability));
     for (const [id, duty] of waiting.slice(-this.#options.atOnce)) this.#handBack(id, duty, turn);
   }
 
   /** Stops accepting requests, and returns those that have not started. */
   retire(turn: Turn): void {
-    this.#ending = true;
+    this.#isRetiring = true;
     this.startNext(turn);
   }
 
   /** Cancels and returns all remaining requests, when the time for retiring has run out. */
-  giveUp(turn: Turn): void {
+  handBackAll(turn: Turn): void {
     for (const [id, duty] of this.#held) {
-      turn.out.cancel(keyOf(id));
+      turn.out.cancel(activityKey(id));
       this.#handBack(id, duty, turn);
     }
   }
@@ -219,29 +219,29 @@ export class Duties {
     });
     const verdict = denial === null ? { verdict: 'allow' } : { verdict: 'deny', reason: denial };
     const body = { access: capability, need: data.request_id, requesters, required: { ...required }, ...verdict };
-    out.audit({ kind: 'decision', body: { ...body, ...traceOf(data) } });
+    out.audit({ kind: 'decision', body: { ...body, ...traceFields(data) } });
     return denial;
   }
 
   #refusal(capability: string): string | null {
-    if (this.#ending) return 'it is retiring and accepts no new work';
+    if (this.#isRetiring) return 'it is retiring and accepts no new work';
     if (!this.#options.capabilities().includes(capability)) return `it has no handler for ${capability || 'work without a type'}`;
     return this.#held.size >= fleet.HELD_MAX ? `it already has ${fleet.HELD_MAX} requests` : null;
   }
 
   #handBack(id: string, { from, fence, capability }: Duty, turn: Turn): void {
-    const data = { sender: senderOf(this.#options.me), recipient: from, task_id: id, task: { need_type: capability }, fence };
+    const data = { sender: shardActorAddress(this.#options.me), recipient: from, task_id: id, task: { need_type: capability }, fence };
     turn.out.send({ contract: fleet.HandoffIntent, data, audience: from, subject: id });
     this.#remove(id, turn);
   }
 
-  #end(id: string, duty: Duty, said: Said, turn: Turn): void {
-    if (said.status === 'failed') this.#failed += 1;
-    if (said.status === 'done') {
+  #end(id: string, duty: Duty, result: OutcomeFields, turn: Turn): void {
+    if (result.status === 'failed') this.#failed += 1;
+    if (result.status === 'done') {
       this.#completed += 1;
       this.#latencyMs += turn.now - (duty.at ?? turn.now);
     }
-    this.#answer(id, duty, said, turn);
+    this.#answer(id, duty, result, turn);
     this.#remove(id, turn);
   }
 
@@ -250,8 +250,8 @@ export class Duties {
     this.#held.delete(id);
   }
 
-  #answer(id: string, { from, fence }: Pick<Duty, 'from' | 'fence'>, said: Said, { out }: Turn): void {
-    const data = { sender: senderOf(this.#options.me), request_id: id, fence, ...said };
+  #answer(id: string, { from, fence }: Pick<Duty, 'from' | 'fence'>, result: OutcomeFields, { out }: Turn): void {
+    const data = { sender: shardActorAddress(this.#options.me), request_id: id, fence, ...result };
     out.send({ contract: fleet.OutcomeEvent, data, audience: from, subject: id, correlation: id as Id });
   }
 
@@ -261,14 +261,14 @@ export class Duties {
   }
 }
 
-export function senderOf(address: string): string {
-  return `${address}/${fleet.FLEET_ROOM}`;
+export function shardActorAddress(address: string): string {
+  return `${address}/${fleet.FLEET_ACTOR}`;
 }
 
 type Trace = Pick<fleet.Asked, 'correlation' | 'caller'>;
 
 /** Returns the tracing fields that are set, which link a request to its cause. */
-export function traceOf({ correlation, caller }: Trace): Trace {
+export function traceFields({ correlation, caller }: Trace): Trace {
   return { ...(correlation === undefined ? {} : { correlation }), ...(caller === undefined ? {} : { caller }) };
 }
 
@@ -277,9 +277,9 @@ function isInterruption(outcome: Outcome): boolean {
   return outcome.status === 'cancelled' || (outcome.status === 'refused' && outcome.refusal.reason === 'halted');
 }
 
-type Said = Pick<fleet.WorkOutcome, 'status' | 'result' | 'detail' | 'final'>;
+type OutcomeFields = Pick<fleet.WorkOutcome, 'status' | 'result' | 'detail' | 'final'>;
 
-function wordsOf(outcome: Outcome): Said {
+function toOutcomeFields(outcome: Outcome): OutcomeFields {
   if (outcome.status === 'done') return { status: 'done', result: outcome.value as string };
   if (outcome.status === 'refused') {
     const { reason, detail } = outcome.refusal;
@@ -291,6 +291,6 @@ function wordsOf(outcome: Outcome): Said {
   return { status: 'failed', detail: detail.slice(0, DETAIL_CHARS_MAX), ...(isFinal ? { final: true } : {}) };
 }
 
-function keyOf(id: string): string {
+function activityKey(id: string): string {
   return `${TABLE}/${id}`;
 }

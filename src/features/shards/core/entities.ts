@@ -23,7 +23,7 @@ export const ENTITY_CHARS_MAX = 131_072; // half of the record size limit; versi
 
 export class Entities {
   readonly #me: string;
-  readonly #known = new Map<string, fleet.EntityRecord>();
+  readonly #records = new Map<string, fleet.EntityRecord>();
   /** By shard: an order-independent checksum of its current values in this replica. */
   readonly #digests = new Map<string, number>();
 
@@ -32,7 +32,7 @@ export class Entities {
   }
 
   load(records: readonly StoredRecord[]): void {
-    for (const { key, value } of records) this.#keep(key, value as unknown as fleet.EntityRecord);
+    for (const { key, value } of records) this.#setRecord(key, value as unknown as fleet.EntityRecord);
   }
 
   /** Returns the checksum of the current values written by `shard`. Replicas that differ collide with a chance of 1 in 2^32. */
@@ -42,27 +42,27 @@ export class Entities {
 
   /** Applies a local change, and returns the deltas to broadcast. Returns an error message if a size limit would be exceeded. */
   share({ entity_id: id, entity_type, changes }: fleet.Shared, turn: Turn): readonly fleet.Delta[] | string {
-    const known = this.#known.get(id);
+    const known = this.#records.get(id);
     const { fields = {}, versions = {} } = known ?? {};
     const { [this.#me]: last = 0, ...others } = versions;
     const operation = changes === undefined ? 'delete' : known === undefined ? 'create' : 'update';
     const all = changes ?? Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
     // A field may know of versions only indirectly, through another shard's delta. Claiming to have seen them for other fields
     // would overwrite values that have not arrived yet, so such a field gets a delta of its own.
-    const apart = Object.keys(all).filter((name) =>
-      Object.entries(pastOf(fields, name)).some(([by, v]) => v > (versions[by] ?? 0)),
+    const separateFields = Object.keys(all).filter((name) =>
+      Object.entries(fieldVersions(fields, name)).some(([by, v]) => v > (versions[by] ?? 0)),
     );
-    const together = Object.fromEntries(Object.entries(all).filter(([name]) => !apart.includes(name)));
-    const words = [
-      ...(Object.keys(together).length > 0 ? [{ changes: together, seen: others }] : []),
-      ...apart.map((name) => {
-        const { [this.#me]: _, ...seen } = latest(others, pastOf(fields, name));
+    const groupedChanges = Object.fromEntries(Object.entries(all).filter(([name]) => !separateFields.includes(name)));
+    const updates = [
+      ...(Object.keys(groupedChanges).length > 0 ? [{ changes: groupedChanges, seen: others }] : []),
+      ...separateFields.map((name) => {
+        const { [this.#me]: _, ...seen } = mergeVersions(others, fieldVersions(fields, name));
         return { changes: { [name]: all[name] }, seen };
       }),
     ];
-    const sender = `${this.#me}/${fleet.FLEET_ROOM}`;
-    const deltas = words.map(
-      (word, n) => ({ sender, entity_type, entity_id: id, operation, version: last + 1 + n, ...word }) as const,
+    const sender = `${this.#me}/${fleet.FLEET_ACTOR}`;
+    const deltas = updates.map(
+      (update, n) => ({ sender, entity_type, entity_id: id, operation, version: last + 1 + n, ...update }) as const,
     );
     if (deltas.length === 0 || this.apply(deltas, this.#me, turn)) return deltas;
     return `shared state limit exceeded: at most ${ENTITIES_MAX} entities, each with ${FIELDS_MAX} fields and ${ENTITY_CHARS_MAX} characters`;
@@ -74,45 +74,45 @@ export class Entities {
    */
   apply(deltas: readonly fleet.Delta[], from: string, { out }: Turn): boolean {
     const { entity_type: type, entity_id: id } = deltas[0]!;
-    const known = this.#known.get(id);
-    const record = deltas.reduce((before, delta) => heard(before, delta, from), known ?? { type, fields: {}, versions: {} });
-    if (known === undefined && this.#known.size >= ENTITIES_MAX) return false;
+    const known = this.#records.get(id);
+    const record = deltas.reduce((before, delta) => mergeDelta(before, delta, from), known ?? { type, fields: {}, versions: {} });
+    if (known === undefined && this.#records.size >= ENTITIES_MAX) return false;
     if (Object.keys(record.fields).length > FIELDS_MAX) return false;
     if (canonicalJson(record).length > ENTITY_CHARS_MAX) return false;
-    this.#keep(id, record);
+    this.#setRecord(id, record);
     out.put(fleet.ENTITY_TABLE, id, record as unknown as Json);
     return true;
   }
 
-  #keep(id: string, record: fleet.EntityRecord): void {
-    const count = (fields: fleet.EntityRecord['fields'], sign: 1 | -1): void => {
-      for (const [name, { said }] of Object.entries(fields))
-        for (const { by, version } of said) {
-          const mark = Number.parseInt(sha256Hex(`${id} ${name} ${version}`).slice(0, 8), 16);
-          this.#digests.set(by, (this.digest(by) + sign * mark) >>> 0);
+  #setRecord(id: string, record: fleet.EntityRecord): void {
+    const addToDigests = (fields: fleet.EntityRecord['fields'], sign: 1 | -1): void => {
+      for (const [name, { said: values }] of Object.entries(fields))
+        for (const { by, version } of values) {
+          const hash = Number.parseInt(sha256Hex(`${id} ${name} ${version}`).slice(0, 8), 16);
+          this.#digests.set(by, (this.digest(by) + sign * hash) >>> 0);
         }
     };
-    count(this.#known.get(id)?.fields ?? {}, -1);
-    count(record.fields, 1);
-    this.#known.set(id, record);
+    addToDigests(this.#records.get(id)?.fields ?? {}, -1);
+    addToDigests(record.fields, 1);
+    this.#records.set(id, record);
   }
 
   /** Returns this shard's current values as deltas with their original versions, to catch up a shard that missed them. */
-  own(): readonly fleet.Delta[] {
+  ownDeltas(): readonly fleet.Delta[] {
     const deltas: fleet.Delta[] = [];
-    for (const [id, { type, fields }] of this.#known) {
-      const byVersion = new Map<number, { seen: fleet.Said['seen']; changes: Record<string, Json> }>();
+    for (const [id, { type, fields }] of this.#records) {
+      const byVersion = new Map<number, { seen: fleet.FieldWrite['seen']; changes: Record<string, Json> }>();
       for (const [name, { said: heads }] of Object.entries(fields)) {
         const mine = heads.find(({ by }) => by === this.#me);
         if (mine === undefined) continue;
         const { seen, version, value } = mine;
-        const said = byVersion.get(version) ?? { seen, changes: {} };
-        byVersion.set(version, said);
-        setField(said.changes, name, value);
+        const group = byVersion.get(version) ?? { seen, changes: {} };
+        byVersion.set(version, group);
+        setField(group.changes, name, value);
       }
       for (const [version, { seen, changes }] of [...byVersion].toSorted(([a], [b]) => a - b)) {
-        const said = { entity_type: type, entity_id: id, operation: 'update', changes, version, seen } as const;
-        deltas.push({ sender: `${this.#me}/${fleet.FLEET_ROOM}`, ...said });
+        const group = { entity_type: type, entity_id: id, operation: 'update', changes, version, seen } as const;
+        deltas.push({ sender: `${this.#me}/${fleet.FLEET_ACTOR}`, ...group });
       }
     }
     return deltas;
@@ -120,34 +120,34 @@ export class Entities {
 }
 
 /** Returns the record with one delta from the shard `from` merged in. */
-function heard(
+function mergeDelta(
   { type, ...before }: fleet.EntityRecord,
   { changes, version, seen = {} }: fleet.Delta,
   from: string,
 ): fleet.EntityRecord {
   const fields: Record<string, fleet.Field> = { ...before.fields };
   for (const [name, value] of Object.entries(changes)) {
-    const past = pastOf(fields, name);
-    const replaced = latest(seen, { [from]: version - 1 });
-    const left = (fields[name]?.said ?? []).filter((each) => each.version > (replaced[each.by] ?? 0));
+    const past = fieldVersions(fields, name);
+    const replaced = mergeVersions(seen, { [from]: version - 1 });
+    const surviving = (fields[name]?.said ?? []).filter((each) => each.version > (replaced[each.by] ?? 0));
     // The delta is a duplicate or already superseded if the field's version vector covers it. It then only removes the values
     // that it replaced.
     const isNew = (past[from] ?? 0) < version;
-    const said = isNew ? [...left, { by: from, version, seen, value: value as Json }] : left;
-    said.sort((a, b) => (a.by < b.by ? -1 : 1));
-    setField(fields, name, { said, past: latest(latest(past, seen), { [from]: version }) });
+    const values = isNew ? [...surviving, { by: from, version, seen, value: value as Json }] : surviving;
+    values.sort((a, b) => (a.by < b.by ? -1 : 1));
+    setField(fields, name, { said: values, past: mergeVersions(mergeVersions(past, seen), { [from]: version }) });
   }
-  return { type, fields, versions: latest(before.versions, { [from]: version }) };
+  return { type, fields, versions: mergeVersions(before.versions, { [from]: version }) };
 }
 
 type Versions = Readonly<Record<string, number>>;
 
-function pastOf(fields: fleet.EntityRecord['fields'], name: string): Versions {
+function fieldVersions(fields: fleet.EntityRecord['fields'], name: string): Versions {
   return Object.hasOwn(fields, name) ? fields[name]!.past : {};
 }
 
 /** Merges two version vectors by taking the maximum for each shard. */
-function latest(one: Versions, other: Versions): Versions {
+function mergeVersions(one: Versions, other: Versions): Versions {
   const all: Record<string, number> = { ...one };
   for (const [by, version] of Object.entries(other)) all[by] = Math.max(all[by] ?? 0, version);
   return all;

@@ -2,19 +2,19 @@
 import { expect, it } from 'vitest';
 import { fleet } from '../../../core/contracts/index.ts';
 import { seededRandom } from '../../../core/kernel/index.ts';
-import type { Context, Draft, Effects, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Draft, Effects, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
-import { FleetRoom, type FleetRoomOptions } from './fleet-room.ts';
+import { FleetActor, type FleetActorOptions } from './fleet-room.ts';
 
 const [ME, OTHER] = ['host:test/a', 'host:test/b'];
 const nothing = (): void => {};
 
-function shard(options: Partial<FleetRoomOptions>, records: readonly StoredRecord[] = []) {
-  const room = new FleetRoom({ me: ME, name: 'a', kind: 'domain', scope: {}, capabilities: [], group: 'all', ...options });
+function shard(options: Partial<FleetActorOptions>, records: readonly StoredRecord[] = []) {
+  const room = new FleetActor({ me: ME, name: 'a', kind: 'domain', scope: {}, capabilities: [], group: 'all', ...options });
   const sent: string[] = [];
   const send = ({ contract }: Draft): void => void sent.push(contract.type);
   const out = { send, put: nothing, timer: nothing, audit: nothing } as unknown as Effects;
-  const handle = (input: RoomInput, now: number): void => room.handle(input, { now, random: seededRandom('a') } as Context, out);
+  const handle = (input: ActorInput, now: number): void => room.handle(input, { now, random: seededRandom('a') } as Context, out);
   room.load(records, 0, out);
   handle({ kind: 'message', envelope: { type: fleet.ModeIntent.type, data: { mode: 'active' }, source: ME } as Envelope }, 0);
   sent.length = 0;

@@ -6,7 +6,7 @@
  *   `Duties`     the requests that it performs
  *   `Roster`     the known peers
  *   `Entities`   the replicated shared state
- *   `MetaLoop`   autoscaling, while this shard is the leader
+ *   `Autoscaler`   autoscaling, while this shard is the leader
  *
  *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all work handed back──▶ ended
  *
@@ -14,30 +14,30 @@
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Draft, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Draft, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/index.ts';
 import type { AccessRules } from './access.ts';
-import { Duties, senderOf, type WorkTotals } from './duties.ts';
+import { Duties, shardActorAddress, type WorkTotals } from './duties.ts';
 import { Entities } from './entities.ts';
 import { HeartbeatPace } from './heartbeat-pace.ts';
-import { GROWTH, type GrowthRules, MetaLoop } from './meta-loop.ts';
+import { GROWTH, type GrowthRules, Autoscaler } from './meta-loop.ts';
 import { Needs } from './needs.ts';
-import { checksumOf } from './request-checksum.ts';
+import { requestChecksum } from './request-checksum.ts';
 import { canDo, Roster } from './roster.ts';
 import { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';
 
-const TOLD_MAX = 32; // revocable deltas per peer; older undelivered ones become dead letters
+const TRACKED_DELTAS_MAX = 32; // revocable deltas per peer; older undelivered ones become dead letters
 const OVERLOADED_ABOVE = 1000; // load in thousandths; above it, requests queue
 const SPARE_BELOW = 500; // low enough to take work from several shards at once
 const START_MS = 60_000;
 
 /** Message types that are accepted only from the shard's own program or an operator, never from a peer. */
-const OWN_PROGRAM: ReadonlySet<string> = new Set(
+const LOCAL_ONLY_TYPES: ReadonlySet<string> = new Set(
   [fleet.AskIntent, fleet.ShareIntent, fleet.RetireIntent, fleet.LeadIntent, fleet.ModeIntent].map(({ type }) => type),
 );
 
-export interface FleetRoomOptions {
+export interface FleetActorOptions {
   /** This shard's address: `host:<realm>/<host>`. */
   readonly me: string;
   readonly name: string;
@@ -71,8 +71,8 @@ export interface FleetView extends WorkTotals {
   readonly load: number;
 }
 
-export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
-  readonly name: typeof fleet.FLEET_ROOM = fleet.FLEET_ROOM;
+export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
+  readonly name: typeof fleet.FLEET_ACTOR = fleet.FLEET_ACTOR;
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [
     fleet.ShardState,
@@ -90,20 +90,20 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     fleet.ModeIntent,
     fleet.CancelIntent,
   ];
-  readonly #options: FleetRoomOptions;
+  readonly #options: FleetActorOptions;
   readonly #timing: FleetTiming;
   readonly #roster: Roster;
   readonly #needs: Needs;
   readonly #duties: Duties;
   readonly #entities: Entities;
-  readonly #metaLoop: MetaLoop;
+  readonly #metaLoop: Autoscaler;
   /** By shard: since when the checksum in its heartbeat has differed from the local copy of its shared-state updates. */
-  readonly #behind = new Map<string, Millis>();
+  readonly #staleSince = new Map<string, Millis>();
   /**
    * By shard: the idempotency keys of the last deltas sent to it. They are revoked if it is lost, because a shard that returns
    * gets the state again.
    */
-  readonly #told = new Map<string, readonly string[]>();
+  readonly #sentDeltas = new Map<string, readonly string[]>();
   /** The fencing token of the autoscaling leader, so that orders from a former leader are rejected. */
   readonly #leaders = new Fence();
   /** The names of the helper shards that this one is starting. */
@@ -111,21 +111,21 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
   readonly #pace: HeartbeatPace;
   #mode: fleet.Mode | null = null;
   /** True while the `beat` timer is set for the next idle heartbeat, which is later than `beatMs`. */
-  #isAsleep = false;
+  #isIdleRate = false;
   #since: Millis = 0;
   #retiresAt: Millis | null = null;
   #ended = false;
 
-  constructor(options: FleetRoomOptions) {
+  constructor(options: FleetActorOptions) {
     const { me, group, atOnce = 4 } = options;
     this.#options = options;
     this.#timing = { ...FLEET_TIMING, ...options.timing };
     this.#roster = new Roster(me, this.#timing.leaseMs);
     this.#entities = new Entities(me);
-    this.#metaLoop = new MetaLoop(me, this.#roster, { ...GROWTH, ...options.growth });
+    this.#metaLoop = new Autoscaler(me, this.#roster, { ...GROWTH, ...options.growth });
     this.#pace = new HeartbeatPace(this.#timing.beatMs);
     const mode = (): fleet.Mode | null => this.#mode;
-    const nameOf = (address: string): string => this.#roster.nameOf(address);
+    const shardName = (address: string): string => this.#roster.shardName(address);
     const access = options.access ?? null;
     this.#duties = new Duties({
       me,
@@ -134,7 +134,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
       atOnce,
       mode,
       access,
-      nameOf,
+      nameOf: shardName,
     });
     const ownOffer = (capability: string): number | null => this.#duties.offer(capability);
     this.#needs = new Needs({ me, group, timing: this.#timing, roster: this.#roster, ownOffer, mode });
@@ -153,15 +153,15 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     out.put(fleet.SHARD_TABLE, 'self', this.#description(this.#options.capabilities));
   }
 
-  handle(input: RoomInput, ctx: Context, out: Effects): void {
+  handle(input: ActorInput, ctx: Context, out: Effects): void {
     const turn: Turn = { now: ctx.now, ctx, out };
     if (input.kind === 'message') this.#message(input.envelope, turn);
     else this.#timerOrOutcome(input, turn);
     // Any input other than an idle peer's heartbeat may create work for the next beat, so return to the normal interval.
     const isHeartbeat = input.kind === 'message' && input.envelope.type === fleet.ShardState.type;
     const isBeat = input.kind === 'timer' && input.key === 'beat';
-    if (!this.#isAsleep || isBeat || (isHeartbeat && !this.#isWatchful)) return;
-    this.#isAsleep = false;
+    if (!this.#isIdleRate || isBeat || (isHeartbeat && !this.#needsFullRate)) return;
+    this.#isIdleRate = false;
     out.timer('beat', Math.min(ctx.now + this.#timing.beatMs, this.#pace.nextAt));
   }
 
@@ -171,7 +171,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     return { status: this.#status, paused: this.#pause, shards, open: this.#needs.size, ...work };
   }
 
-  #timerOrOutcome(input: Exclude<RoomInput, { kind: 'message' }>, turn: Turn): void {
+  #timerOrOutcome(input: Exclude<ActorInput, { kind: 'message' }>, turn: Turn): void {
     const [part = '', id = ''] = input.key.split('/');
     if (input.kind === 'activity' && part === 'start') this.#starting.delete(id);
     else if (input.kind === 'activity') this.#duties.outcome(id, input.fence, input.outcome, turn);
@@ -185,8 +185,8 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
   }
 
   /** Whether anything must be checked every `beatMs`. */
-  get #isWatchful(): boolean {
-    if (this.#behind.size > 0 || this.#roster.expected.length > 0 || this.#metaLoop.isPending) return true;
+  get #needsFullRate(): boolean {
+    if (this.#staleSince.size > 0 || this.#roster.expected.length > 0 || this.#metaLoop.isPending) return true;
     return this.#roster.some(({ quiet_ms = 0 }) => quiet_ms === 0);
   }
 
@@ -203,28 +203,28 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const helpers = this.#roster
       .all()
       .filter(({ view }) => view.origin === me && view.kind === 'replica' && view.status === 'active');
-    const given = new Set(
+    const delegated = new Set(
       helpers.flatMap(({ view }) => (view.capabilities.length < capabilities.length ? view.capabilities : [])),
     );
-    return capabilities.filter((each) => !given.has(each));
+    return capabilities.filter((each) => !delegated.has(each));
   }
 
   #message({ id, type, data, source }: Envelope, turn: Turn): void {
-    const from = source.endsWith(`/${fleet.FLEET_ROOM}`) ? source.slice(0, -fleet.FLEET_ROOM.length - 1) : source;
+    const from = source.endsWith(`/${fleet.FLEET_ACTOR}`) ? source.slice(0, -fleet.FLEET_ACTOR.length - 1) : source;
     const own = from === this.#options.me;
-    if (!own && OWN_PROGRAM.has(type) && source.startsWith('host:'))
+    if (!own && LOCAL_ONLY_TYPES.has(type) && source.startsWith('host:'))
       return turn.out.measure('skein_fleet_foreign_orders_total', 1);
     this.#roster.confirm(from);
     switch (type) {
       case fleet.ShardState.type:
-        return own ? undefined : this.#heard(from, data as fleet.ShardView, turn);
+        return own ? undefined : this.#onHeartbeat(from, data as fleet.ShardView, turn);
       case fleet.NeedIntent.type:
-        this.#metaLoop.hear(data as fleet.Needed, turn.now);
+        this.#metaLoop.observeNeed(data as fleet.Needed, turn.now);
         return own ? undefined : this.#offer(from, data as fleet.Needed, turn);
       case fleet.OfferEvent.type: {
         const { need_id, load_factor } = data as fleet.Offered;
-        if (this.#roster.get(from) === undefined) this.#beatTo(from, { ping: true }, turn);
-        return need_id === undefined ? undefined : this.#needs.offer(need_id, from, permilleOf(load_factor), turn);
+        if (this.#roster.get(from) === undefined) this.#sendHeartbeatTo(from, { ping: true }, turn);
+        return need_id === undefined ? undefined : this.#needs.offer(need_id, from, parsePermille(load_factor), turn);
       }
       case fleet.RequestIntent.type:
         return this.#duties.request(data as fleet.Requested, from, turn);
@@ -242,7 +242,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
       case fleet.ShareIntent.type:
         return this.#share(data as fleet.Shared, turn);
       case fleet.SteerIntent.type:
-        return this.#steered(data as fleet.Steered, turn);
+        return this.#onLeaderOrder(data as fleet.Steered, turn);
       case fleet.LeadIntent.type:
         return this.#metaLoop.lead(data as fleet.Led);
       case fleet.ModeIntent.type:
@@ -257,7 +257,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
           this.#retiresAt === null
             ? this.#needs.ask(data as fleet.Asked, turn)
             : { refused: `${this.#options.name} is retiring`, code: 'closed' };
-        return turn.out.answer({ ...answer, message: id, checksum: checksumOf(data as fleet.Asked) });
+        return turn.out.answer({ ...answer, message: id, checksum: requestChecksum(data as fleet.Asked) });
       }
       default:
         return this.#retire((data as { readonly reason: string }).reason, turn);
@@ -274,45 +274,45 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     this.#needs.wake(turn);
   }
 
-  #heard(from: string, view: fleet.ShardView, turn: Turn): void {
+  #onHeartbeat(from: string, view: fleet.ShardView, turn: Turn): void {
     const before = this.#roster.get(from)?.view;
-    if (!this.#roster.hear(from, view, turn.now)) return turn.out.measure('skein_fleet_unheard_shards_total', 1);
+    if (!this.#roster.recordHeartbeat(from, view, turn.now)) return turn.out.measure('skein_fleet_unheard_shards_total', 1);
     this.#needs.renew(from, view.holds, turn);
-    this.#compare(from, view, turn);
-    if (view.missed === true) for (const delta of this.#entities.own()) this.#tell(delta, from, turn);
+    this.#checkStateDigest(from, view, turn);
+    if (view.missed === true) for (const delta of this.#entities.ownDeltas()) this.#sendDelta(delta, from, turn);
     const isNew = before?.since !== view.since;
-    if ((isNew || view.ping === true) && view.status !== 'ended') this.#beatTo(from, {}, turn);
-    if (before === undefined || availabilityOf(before) !== availabilityOf(view)) this.#needs.wake(turn);
+    if ((isNew || view.ping === true) && view.status !== 'ended') this.#sendHeartbeatTo(from, {}, turn);
+    if (before === undefined || availabilityKey(before) !== availabilityKey(view)) this.#needs.wake(turn);
   }
 
   /**
    * Compares the checksum in a peer's heartbeat (`words`) with the local copy of its updates. Asks the peer to resend them if
    * none is known here, or if the mismatch lasts for a lease period.
    */
-  #compare(from: string, { words, status }: fleet.ShardView, turn: Turn): void {
-    if (words === this.#entities.digest(from) || status === 'ended') return void this.#behind.delete(from);
-    const since = this.#behind.get(from);
+  #checkStateDigest(from: string, { words, status }: fleet.ShardView, turn: Turn): void {
+    if (words === this.#entities.digest(from) || status === 'ended') return void this.#staleSince.delete(from);
+    const since = this.#staleSince.get(from);
     if (since !== undefined && turn.now - since < this.#timing.leaseMs) return;
-    this.#behind.set(from, turn.now);
-    if (since !== undefined || this.#entities.digest(from) === 0) this.#beatTo(from, { missed: true }, turn);
+    this.#staleSince.set(from, turn.now);
+    if (since !== undefined || this.#entities.digest(from) === 0) this.#sendHeartbeatTo(from, { missed: true }, turn);
   }
 
-  #share(said: fleet.Shared, turn: Turn): void {
-    const deltas = this.#entities.share(said, turn);
+  #share(update: fleet.Shared, turn: Turn): void {
+    const deltas = this.#entities.share(update, turn);
     if (typeof deltas === 'string') return turn.out.answer({ refused: deltas });
     for (const { address } of this.#roster.all())
-      if (address !== this.#options.me) for (const delta of deltas) this.#tell(delta, address, turn);
+      if (address !== this.#options.me) for (const delta of deltas) this.#sendDelta(delta, address, turn);
     turn.out.answer({});
   }
 
-  #tell(delta: fleet.Delta, audience: string, { now, out }: Turn): void {
+  #sendDelta(delta: fleet.Delta, audience: string, { now, out }: Turn): void {
     this.#roster.expect(audience, now);
     const idempotencyKey = `${audience} ${delta.entity_id} ${delta.version}`;
     out.send({ contract: fleet.StateDelta, data: delta, audience, subject: delta.entity_id, idempotencyKey });
-    this.#told.set(audience, [...(this.#told.get(audience) ?? []), idempotencyKey].slice(-TOLD_MAX));
+    this.#sentDeltas.set(audience, [...(this.#sentDeltas.get(audience) ?? []), idempotencyKey].slice(-TRACKED_DELTAS_MAX));
   }
 
-  #steered({ token, start, reason }: fleet.Steered, turn: Turn): void {
+  #onLeaderOrder({ token, start, reason }: fleet.Steered, turn: Turn): void {
     if (!this.#leaders.admit(token)) return turn.out.measure('skein_fleet_stale_orders_total', 1);
     if (start === undefined) return this.#retire(reason, turn);
     if (this.#retiresAt !== null || this.#options.role !== undefined || this.#starting.has(start.name)) return;
@@ -332,7 +332,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
   #offer(from: string, { need_id, need_type }: fleet.Needed, { out }: Turn): void {
     const load = this.#duties.offer(need_type);
     if (load === null) return;
-    const data = { sender: senderOf(this.#options.me), capability: need_type, load_factor: ratioOf(load), need_id };
+    const data = { sender: shardActorAddress(this.#options.me), capability: need_type, load_factor: formatRatio(load), need_id };
     out.send({ contract: fleet.OfferEvent, data, audience: from, subject: need_id, ttl: this.#timing.leaseMs, priority: 0 });
   }
 
@@ -346,7 +346,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const { me, name } = this.#options;
     const paused = this.#pause;
     const data: fleet.ShardView = {
-      sender: senderOf(me),
+      sender: shardActorAddress(me),
       ...this.#description(this.#capabilities()),
       status: this.#status,
       load: this.#duties.loadPermille,
@@ -361,7 +361,7 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     return { contract: fleet.ShardState, data, subject: name, ttl: this.#timing.leaseMs, priority: 0 };
   }
 
-  #beatTo(audience: string, flags: HeartbeatFlags, { out }: Turn): void {
+  #sendHeartbeatTo(audience: string, flags: HeartbeatFlags, { out }: Turn): void {
     if (this.#mode !== null) out.send({ ...this.#heartbeat(flags), audience });
   }
 
@@ -380,16 +380,16 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
     const { now, out } = turn;
     if (this.#mode === null) return;
     this.#duties.startNext(turn); // includes requests that were queued before a crash
-    const hasPlace = (capability: string): boolean =>
+    const hasCapacity = (capability: string): boolean =>
       this.#roster.all().some(({ address, view }) => address !== me && canDo(view, capability) && view.load <= SPARE_BELOW);
-    this.#duties.relieve(hasPlace, turn);
-    if (this.#roster.get(me) === undefined) this.#roster.hear(me, this.#heartbeat().data, now); // no longer `starting`
+    this.#duties.shedLoad(hasCapacity, turn);
+    if (this.#roster.get(me) === undefined) this.#roster.recordHeartbeat(me, this.#heartbeat().data, now); // no longer `starting`
     const isDue = this.#isHeartbeatDue(now);
     const beat = this.#heartbeat();
     if (isDue) out.send({ ...beat, audience: group });
-    this.#isAsleep = false;
+    this.#isIdleRate = false;
     if (this.#ended) return out.timer('beat', null);
-    this.#roster.hear(me, beat.data, now);
+    this.#roster.recordHeartbeat(me, beat.data, now);
     this.#needs.renew(me, beat.data.holds, turn);
     const gone = this.#roster.expire(now);
     if (gone.length > 0) {
@@ -397,19 +397,19 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
       this.#needs.lost(new Set(gone.map(({ address }) => address)), turn);
     }
     for (const { address } of gone) {
-      for (const revokes of this.#told.get(address) ?? []) out.send({ ...beat, audience: me, revokes });
-      this.#told.delete(address);
-      this.#behind.delete(address);
+      for (const revokes of this.#sentDeltas.get(address) ?? []) out.send({ ...beat, audience: me, revokes });
+      this.#sentDeltas.delete(address);
+      this.#staleSince.delete(address);
     }
     // Require fresh heartbeats from shards whose updates are missing here, and from those that could take over this shard's
     // requests.
-    const seeksHeir = this.#retiresAt !== null && this.#needs.size > 0;
-    for (const address of seeksHeir ? this.#roster.all().map((peer) => peer.address) : this.#behind.keys())
+    const seeksSuccessor = this.#retiresAt !== null && this.#needs.size > 0;
+    for (const address of seeksSuccessor ? this.#roster.all().map((peer) => peer.address) : this.#staleSince.keys())
       this.#roster.expect(address, now);
-    for (const address of this.#roster.expected) this.#beatTo(address, { ping: true }, turn);
+    for (const address of this.#roster.expected) this.#sendHeartbeatTo(address, { ping: true }, turn);
     this.#metaLoop.beat(turn);
-    this.#isAsleep = !this.#isWatchful;
-    out.timer('beat', this.#isAsleep ? this.#pace.nextAt : now + this.#timing.beatMs);
+    this.#isIdleRate = !this.#needsFullRate;
+    out.timer('beat', this.#isIdleRate ? this.#pace.nextAt : now + this.#timing.beatMs);
   }
 
   #retire(reason: string, turn: Turn): void {
@@ -426,16 +426,16 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
    */
   #endWhenDone(turn: Turn): void {
     if (this.#retiresAt === null || this.#ended) return;
-    if (turn.now >= this.#retiresAt) this.#duties.giveUp(turn);
+    if (turn.now >= this.#retiresAt) this.#duties.handBackAll(turn);
     if (this.#duties.size > 0) return;
     if (this.#needs.size > 0) {
       if (turn.now < this.#retiresAt + this.#timing.drainMs) return;
-      const [heir] = this.#roster
+      const [successor] = this.#roster
         .all()
         .filter(({ address, view }) => address !== this.#options.me && view.status === 'active' && view.paused !== 'halted')
         .toSorted((a, b) => b.heardAt - a.heardAt);
       // A halted shard keeps its requests, because a successor would carry them out despite the halt.
-      if (heir !== undefined && this.#mode !== 'halted') this.#needs.handOver(heir.address, senderOf(this.#options.me), turn);
+      if (successor !== undefined && this.#mode !== 'halted') this.#needs.handOver(successor.address, shardActorAddress(this.#options.me), turn);
     }
     this.#ended = true;
     turn.out.put(fleet.ENDED_TABLE, this.#options.name, turn.now);
@@ -446,15 +446,15 @@ export class FleetRoom implements Room<RoomInput, unknown, FleetView> {
 type HeartbeatFlags = Pick<fleet.ShardView, 'missed' | 'ping'>;
 
 /** Returns a key that changes whenever requests that wait for an available shard should be re-evaluated. */
-function availabilityOf({ paused, status, capabilities }: fleet.ShardView): string {
+function availabilityKey({ paused, status, capabilities }: fleet.ShardView): string {
   return `${paused} ${status === 'retiring' || status === 'ended'} ${capabilities.join()}`;
 }
 
 /** Formats thousandths as a decimal string, capped at 1: 250 becomes `0.250`. */
-function ratioOf(permille: number): string {
+function formatRatio(permille: number): string {
   return permille >= 1000 ? '1' : `0.${String(permille).padStart(3, '0')}`;
 }
 
-function permilleOf(ratio: string): number {
+function parsePermille(ratio: string): number {
   return Math.round(Number(ratio) * 1000);
 }

@@ -40,10 +40,10 @@ export function rollUpHealth(reports: readonly HealthReport[]): readonly HealthN
   for (const { id, statuses, dependencies } of reports) {
     const named = dependencies.flatMap((list) => (Array.isArray(list) ? (list as readonly Json[]) : []));
     const dependsOn = [...new Set(named.filter((each) => typeof each === 'string'))];
-    nodes.set(id, { rank: Math.max(...(statuses.length === 0 ? [null] : statuses).map(rankOf)), dependsOn });
+    nodes.set(id, { rank: Math.max(...(statuses.length === 0 ? [null] : statuses).map(severity)), dependsOn });
   }
   for (const { dependsOn } of nodes.values())
-    for (const id of dependsOn) if (!nodes.has(id)) nodes.set(id, { rank: rankOf(null), dependsOn: [] });
+    for (const id of dependsOn) if (!nodes.has(id)) nodes.set(id, { rank: severity(null), dependsOn: [] });
   return [...nodes.keys()].toSorted().map((id) => {
     const reached = new Set([id]);
     let worst = 0;
@@ -58,7 +58,7 @@ export function rollUpHealth(reports: readonly HealthReport[]): readonly HealthN
   });
 }
 
-function rankOf(status: Json): number {
+function severity(status: Json): number {
   const rank = (STATUSES as readonly Json[]).indexOf(status);
   return rank === -1 ? STATUSES.indexOf('unknown') : rank;
 }

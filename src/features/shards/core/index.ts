@@ -1,12 +1,12 @@
 /**
  * The exports of the deterministic core of shards: long-lived processes that offer capabilities to each other, negotiate work and
- * share state. `FleetRoom` is the actor that each shard runs, and a "fleet" here is one group of shards.
+ * share state. `FleetActor` is the actor that each shard runs, and a "fleet" here is one group of shards.
  */
 export { type AccessRequirement, type AccessRules, type PeerGrant, TRUST_MAX, TRUST_MIN } from './access.ts';
 export { ENTITY_CHARS_MAX } from './entities.ts';
-export { type FleetRoomOptions, FleetRoom, type FleetView } from './fleet-room.ts';
+export { type FleetActorOptions, FleetActor, type FleetView } from './fleet-room.ts';
 export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from './health.ts';
 export { GROWTH, type GrowthRules } from './meta-loop.ts';
-export { checksumOf } from './request-checksum.ts';
+export { requestChecksum } from './request-checksum.ts';
 export { rankBids } from './roster.ts';
 export { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';

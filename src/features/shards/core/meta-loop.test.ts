@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { fleet } from '../../../core/contracts/index.ts';
-import { GROWTH, MetaLoop } from './meta-loop.ts';
+import { GROWTH, Autoscaler } from './meta-loop.ts';
 import { Roster } from './roster.ts';
 import type { Turn } from './turn.ts';
 
@@ -8,13 +8,13 @@ const APP = 'host:r/app';
 
 it('sends for a SWAT shard as soon as it may, when something turns critical right after other help was sent for', () => {
   const roster = new Roster(APP, 60_000);
-  const loop = new MetaLoop(APP, roster, GROWTH);
+  const loop = new Autoscaler(APP, roster, GROWTH);
   const started: string[] = [];
   loop.lead({ token: 1, leads: true });
   for (let now = 0; now <= 20_000; now += 500) {
     const [status, load] = now <= GROWTH.fullMs ? ['overloaded', 2000] : ['active', 1000];
-    roster.hear(APP, { name: 'app', kind: 'domain', capabilities: ['heal'], status, load } as fleet.ShardView, now);
-    if (now === 2500) loop.hear({ need_type: 'heal', urgency: 'critical' } as fleet.Needed, now);
+    roster.recordHeartbeat(APP, { name: 'app', kind: 'domain', capabilities: ['heal'], status, load } as fleet.ShardView, now);
+    if (now === 2500) loop.observeNeed({ need_type: 'heal', urgency: 'critical' } as fleet.Needed, now);
     const send = ({ data }: { readonly data: fleet.Steered }): void => void started.push(`${now} ${data.start!.kind}`);
     loop.beat({ now, out: { send, audit() {} } } as unknown as Turn);
   }

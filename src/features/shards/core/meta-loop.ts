@@ -12,7 +12,7 @@
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
-import { senderOf } from './duties.ts';
+import { shardActorAddress } from './duties.ts';
 import { canDo, type Peer, type Roster } from './roster.ts';
 import type { Turn } from './turn.ts';
 
@@ -29,7 +29,7 @@ export interface GrowthRules {
 
 export const GROWTH: GrowthRules = { fullMs: 2000, idleMs: 10_000, coolMs: 5000, helpersMax: 8 };
 
-export class MetaLoop {
+export class Autoscaler {
   readonly #me: string;
   readonly #roster: Roster;
   readonly #rules: GrowthRules;
@@ -39,7 +39,7 @@ export class MetaLoop {
   readonly #full = new Map<string, Millis>();
   readonly #idle = new Map<string, Millis>();
   /** The helpers requested during the cooldown, by name. They may not have started yet. */
-  readonly #sentFor = new Map<string, { readonly at: Millis; readonly origin: string }>();
+  readonly #requested = new Map<string, { readonly at: Millis; readonly origin: string }>();
   /** By capability: when the last critical request for it was seen. */
   readonly #critical = new Map<string, Millis>();
 
@@ -54,11 +54,11 @@ export class MetaLoop {
     if (token < this.#token || (token === this.#token && leads)) return;
     this.#token = token;
     this.#leads = leads;
-    for (const each of [this.#full, this.#idle, this.#sentFor, this.#critical]) each.clear();
+    for (const each of [this.#full, this.#idle, this.#requested, this.#critical]) each.clear();
   }
 
   /** Observes a broadcast request for offers, and remembers it if it is critical. */
-  hear({ need_type, urgency }: fleet.Needed, now: Millis): void {
+  observeNeed({ need_type, urgency }: fleet.Needed, now: Millis): void {
     if (this.#leads && urgency === 'critical') this.#critical.set(need_type, now);
   }
 
@@ -72,17 +72,17 @@ export class MetaLoop {
     const { now } = turn;
     const all = this.#roster.all();
     const { fullMs, idleMs, coolMs } = this.#rules;
-    watch(this.#full, all, ({ view }) => view.status === 'overloaded', now);
-    watch(this.#idle, all, ({ view }) => isHelper(view) && view.status === 'active' && view.load === 0, now);
-    for (const [name, { at }] of this.#sentFor) if (now - at >= coolMs) this.#sentFor.delete(name);
+    trackSince(this.#full, all, ({ view }) => view.status === 'overloaded', now);
+    trackSince(this.#idle, all, ({ view }) => isHelper(view) && view.status === 'active' && view.load === 0, now);
+    for (const [name, { at }] of this.#requested) if (now - at >= coolMs) this.#requested.delete(name);
     for (const [capability, at] of this.#critical) {
-      const able = all.filter(({ view }) => canDo(view, capability));
-      const isBusy = able.length > 0 && able.every(({ view }) => view.load > 0 && view.kind !== 'swat');
+      const capable = all.filter(({ view }) => canDo(view, capability));
+      const isBusy = capable.length > 0 && capable.every(({ view }) => view.load > 0 && view.kind !== 'swat');
       // Keep it until the cooldown ends, because the request is not announced again.
-      if (isBusy && this.#awaitsHelp(leastLoaded(able))) continue;
+      if (isBusy && this.#awaitsHelp(leastLoaded(capable))) continue;
       if (isBusy)
         this.#start(
-          leastLoaded(able),
+          leastLoaded(capable),
           'swat',
           [capability],
           `${capability} is critical, and every shard that handles it is busy`,
@@ -93,44 +93,44 @@ export class MetaLoop {
     for (const [address, since] of this.#full) {
       if (now - since < fullMs) continue;
       const peer = this.#roster.get(address)!;
-      const role = busiestRole(peer.view);
-      this.#start(peer, 'replica', role === null ? peer.view.capabilities : [role], `${peer.view.name} is overloaded`, turn);
+      const capability = busiestCapability(peer.view);
+      this.#start(peer, 'replica', capability === null ? peer.view.capabilities : [capability], `${peer.view.name} is overloaded`, turn);
     }
     for (const [address, since] of this.#idle) {
       if (now - since < idleMs) continue;
       const { view } = this.#roster.get(address)!;
       // Keep a helper while its origin is overloaded, because it will get the next request.
       if ([...this.#full.keys()].some((full) => full === view.origin)) continue;
-      this.#steer(address, { reason: `${view.name} was idle for ${idleMs} ms` }, turn);
+      this.#sendOrder(address, { reason: `${view.name} was idle for ${idleMs} ms` }, turn);
       this.#idle.set(address, now); // repeats the order after another idle period, in case it is lost
     }
   }
 
   #awaitsHelp({ address, view }: Peer): boolean {
-    return [...this.#sentFor.values()].some(({ origin }) => origin === (view.origin ?? address));
+    return [...this.#requested.values()].some(({ origin }) => origin === (view.origin ?? address));
   }
 
   #start(peer: Peer, kind: 'swat' | 'replica', capabilities: readonly string[], reason: string, turn: Turn): void {
     // A shard with a role must be the only one that does its work, so it gets no helper.
     if (peer.view.role !== undefined || this.#awaitsHelp(peer)) return;
     const { address, view } = peer;
-    const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#sentFor.keys()]);
+    const taken = new Set([...this.#roster.all().map((each) => each.view.name), ...this.#requested.keys()]);
     const origin = view.origin ?? address; // an overloaded helper gets a sibling with the same origin
     // The helper names are a fixed set with one shard each, so successive leaders cannot exceed the limit between them.
     const names = Array.from({ length: this.#rules.helpersMax }, (_, n) => `helper-${n + 1}`);
     const name = names.find((each) => !taken.has(each));
     if (name === undefined) return turn.out.measure('skein_fleet_ungrown_total', 1);
-    this.#sentFor.set(name, { at: turn.now, origin });
+    this.#requested.set(name, { at: turn.now, origin });
     const recipient = this.#roster.get(origin) === undefined ? address : origin;
-    this.#steer(recipient, { start: { name, kind, capabilities: [...capabilities] }, reason }, turn);
+    this.#sendOrder(recipient, { start: { name, kind, capabilities: [...capabilities] }, reason }, turn);
   }
 
-  #steer(recipient: string, said: Pick<fleet.Steered, 'start' | 'reason'>, { out }: Turn): void {
-    const data = { sender: senderOf(this.#me), recipient, token: this.#token, ...said };
+  #sendOrder(recipient: string, order: Pick<fleet.Steered, 'start' | 'reason'>, { out }: Turn): void {
+    const data = { sender: shardActorAddress(this.#me), recipient, token: this.#token, ...order };
     out.send({ contract: fleet.SteerIntent, data, audience: recipient, subject: 'steer', priority: 0 });
     out.audit({
       kind: 'decision',
-      body: { fleet: said.start === undefined ? 'retire' : 'start', shard: said.start?.name ?? recipient, why: said.reason },
+      body: { fleet: order.start === undefined ? 'retire' : 'start', shard: order.start?.name ?? recipient, why: order.reason },
     });
   }
 }
@@ -141,8 +141,8 @@ function isHelper({ origin }: fleet.ShardView): boolean {
 }
 
 /** Updates `since` to hold, for each peer that meets the condition now, the time at which it began to. */
-function watch(since: Map<string, Millis>, all: readonly Peer[], holds: (peer: Peer) => boolean, now: Millis): void {
-  const present = new Set(all.flatMap((peer) => (holds(peer) ? [peer.address] : [])));
+function trackSince(since: Map<string, Millis>, all: readonly Peer[], condition: (peer: Peer) => boolean, now: Millis): void {
+  const present = new Set(all.flatMap((peer) => (condition(peer) ? [peer.address] : [])));
   for (const address of since.keys()) if (!present.has(address)) since.delete(address);
   for (const address of present) if (!since.has(address)) since.set(address, now);
 }
@@ -152,7 +152,7 @@ function leastLoaded(peers: readonly Peer[]): Peer {
 }
 
 /** Returns the capability with the most requests, or null if the shard has only one. */
-function busiestRole({ capabilities, busy }: fleet.ShardView): string | null {
+function busiestCapability({ capabilities, busy }: fleet.ShardView): string | null {
   if (capabilities.length < 2) return null;
   return capabilities.reduce((best, each) => ((busy[each] ?? 0) > (busy[best] ?? 0) ? each : best));
 }

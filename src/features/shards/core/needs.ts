@@ -16,7 +16,7 @@ import { fleet } from '../../../core/contracts/index.ts';
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Draft, StoredRecord } from '../../../core/ports/index.ts';
 import { acquireLease, type LeaseRecord, nextRetry, NO_LEASE, renewLease } from '../../../core/structures/index.ts';
-import { traceOf } from './duties.ts';
+import { traceFields } from './duties.ts';
 import { canDo, hasHandler, rankBids, type Roster } from './roster.ts';
 import type { FleetTiming, Turn } from './turn.ts';
 
@@ -28,7 +28,7 @@ const DETAIL_CHARS_MAX = 500;
 const ROUNDS = { baseMs: 500, capMs: 15_000, triesMax: 8 } as const;
 const FIRST_LEASES = 3; // the first lease is this many times longer, because the request may still be in transit
 /** The message priority of a call for offers, by urgency. */
-const LAST: Record<fleet.Urgency, 0 | 1 | 2> = { critical: 0, high: 0, medium: 1, low: 2 };
+const PRIORITY_BY_URGENCY: Record<fleet.Urgency, 0 | 1 | 2> = { critical: 0, high: 0, medium: 1, low: 2 };
 
 export interface NeedRecord {
   readonly asked: fleet.Asked;
@@ -42,7 +42,7 @@ export interface NeedRecord {
   readonly end: fleet.NeedEnd | null;
 }
 
-interface Open {
+interface OpenNeed {
   record: NeedRecord;
   lease: LeaseRecord;
   /** This round's offers, as each shard's load in thousandths by address. Null until the round's call has been sent. */
@@ -67,7 +67,7 @@ export interface NeedsOptions {
 
 export class Needs {
   readonly #options: NeedsOptions;
-  readonly #open = new Map<string, Open>();
+  readonly #open = new Map<string, OpenNeed>();
   readonly #parked = new Set<string>();
   /** The ended requests that were cancelled. A shard that still reports holding one gets the cancellation again. */
   readonly #cancelled = new Set<string>();
@@ -88,7 +88,7 @@ export class Needs {
         const { fence, holder } = record;
         const lease = { holder, token: fence, expiresAt: holder === null ? 0 : now + this.#firstLease };
         this.#open.set(key, { record, lease, offers: null, spent: new Set(), denied: new Set() });
-        out.timer(timerOf(key), holder === null ? now : lease.expiresAt);
+        out.timer(timerKey(key), holder === null ? now : lease.expiresAt);
       }
     }
     this.#ended = ended.toSorted((a, b) => a.at - b.at || (a.key < b.key ? -1 : 1)).map(({ key }) => key);
@@ -98,7 +98,7 @@ export class Needs {
     return this.#open.size;
   }
 
-  ask(asked: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
+  ask(request: fleet.Asked, turn: Turn): { readonly id: Id } | { readonly refused: string; readonly code: 'overloaded' } {
     if (this.#open.size >= OPEN_MAX)
       return {
         refused: `${OPEN_MAX} requests are already open at ${this.#options.me}: retry when some have finished`,
@@ -108,7 +108,7 @@ export class Needs {
     const { now } = turn;
     this.#begin(
       id,
-      { asked, at: now, until: now + asked.within_ms, rounds: 0, fence: 0, holder: null, tried: [], end: null },
+      { asked: request, at: now, until: now + request.within_ms, rounds: 0, fence: 0, holder: null, tried: [], end: null },
       turn,
     );
     return { id };
@@ -118,10 +118,10 @@ export class Needs {
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
     if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
     this.#ended = this.#ended.filter((each) => each !== id); // this shard may have handed it over itself, before a restart
-    const tried = [{ shard: this.#options.roster.nameOf(from), why: 'retired and handed over its open requests' }];
+    const tried = [{ shard: this.#options.roster.shardName(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
-    const asked = { ...task, via: [...new Set([...(task.via ?? []), from])] };
-    this.#begin(id, { asked, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null }, turn);
+    const request = { ...task, via: [...new Set([...(task.via ?? []), from])] };
+    this.#begin(id, { asked: request, at: now, until: now + task.within_ms, rounds: 0, fence, holder: null, tried, end: null }, turn);
   }
 
   /** Cancels a request on the program's behalf, and notifies the shard that holds it. */
@@ -136,7 +136,7 @@ export class Needs {
 
   /** Re-evaluates the parked requests. Call it when this shard's mode or the set of available shards changes. */
   wake(turn: Turn): void {
-    for (const id of this.#parked) turn.out.timer(timerOf(id), turn.now);
+    for (const id of this.#parked) turn.out.timer(timerKey(id), turn.now);
   }
 
   /**
@@ -163,7 +163,7 @@ export class Needs {
       const renewed = renewLease(open.lease, from, fence, now, this.#options.timing.leaseMs);
       if (!renewed.ok) continue;
       open.lease = renewed.record;
-      out.timer(timerOf(id), Math.min(renewed.record.expiresAt, open.record.until));
+      out.timer(timerKey(id), Math.min(renewed.record.expiresAt, open.record.until));
     }
   }
 
@@ -171,7 +171,7 @@ export class Needs {
   lost(gone: ReadonlySet<string>, turn: Turn): void {
     for (const [id, open] of this.#open)
       if (open.record.holder !== null && gone.has(open.record.holder))
-        this.#another(id, open, `sent no heartbeat for ${this.#options.timing.leaseMs} ms`, turn);
+        this.#reassign(id, open, `sent no heartbeat for ${this.#options.timing.leaseMs} ms`, turn);
   }
 
   timer(id: string, turn: Turn): void {
@@ -179,11 +179,11 @@ export class Needs {
     if (open === undefined) return;
     const { record, lease, offers } = open;
     if (record.holder !== null) {
-      if (turn.now >= record.until) return this.#another(id, open, 'did not finish in time', turn);
-      if (turn.now < lease.expiresAt) return turn.out.timer(timerOf(id), lease.expiresAt);
-      return this.#another(id, open, 'did not acknowledge the request', turn);
+      if (turn.now >= record.until) return this.#reassign(id, open, 'did not finish in time', turn);
+      if (turn.now < lease.expiresAt) return turn.out.timer(timerKey(id), lease.expiresAt);
+      return this.#reassign(id, open, 'did not acknowledge the request', turn);
     }
-    if (offers === null) this.#call(id, open, turn);
+    if (offers === null) this.#callForOffers(id, open, turn);
     else this.#choose(id, open, turn);
   }
 
@@ -193,9 +193,9 @@ export class Needs {
       return turn.out.measure('skein_fleet_stale_outcomes_total', 1);
     if (final === true && status === 'failed') return this.#end(request_id, open, { status, code: 'rejected', detail }, turn);
     if (final === true) open.denied.add(from);
-    if (status !== 'refused') this.#options.roster.judge(`${request_id}/${fence}`, from, status === 'done', turn.now);
+    if (status !== 'refused') this.#options.roster.recordOutcome(`${request_id}/${fence}`, from, status === 'done', turn.now);
     if (status === 'done') this.#end(request_id, open, { status, by: from, result }, turn);
-    else if (open.record.holder !== null) this.#another(request_id, open, `${status}: ${detail}`, turn);
+    else if (open.record.holder !== null) this.#reassign(request_id, open, `${status}: ${detail}`, turn);
   }
 
   /**
@@ -207,7 +207,7 @@ export class Needs {
     if (open === undefined) return false;
     if (open.record.holder !== from || open.record.fence !== fence) return true;
     this.#put(id, open, { holder: null, rounds: 0 }, turn);
-    this.#call(id, open, turn, from);
+    this.#callForOffers(id, open, turn, from);
     return true;
   }
 
@@ -222,10 +222,10 @@ export class Needs {
       turn.out.send({ contract: fleet.HandoffIntent, data, audience: to, subject: id });
       const end = {
         status: 'failed',
-        detail: `this shard retired: ${this.#options.roster.nameOf(to)} took over the request`,
+        detail: `this shard retired: ${this.#options.roster.shardName(to)} took over the request`,
       } as const;
       turn.out.put(fleet.NEED_TABLE, id, { ...record, holder: null, end });
-      turn.out.timer(timerOf(id), null);
+      turn.out.timer(timerKey(id), null);
       this.#ended.push(id);
     }
     this.#open.clear();
@@ -237,39 +237,39 @@ export class Needs {
   }
 
   #begin(id: string, record: NeedRecord, turn: Turn): void {
-    const open: Open = { record, lease: { ...NO_LEASE, token: record.fence }, offers: null, spent: new Set(), denied: new Set() };
+    const open: OpenNeed = { record, lease: { ...NO_LEASE, token: record.fence }, offers: null, spent: new Set(), denied: new Set() };
     this.#open.set(id, open);
     this.#put(id, open, {}, turn);
-    this.#call(id, open, turn);
+    this.#callForOffers(id, open, turn);
   }
 
   /** Chooses without waiting for the timer if every capable shard has made an offer. */
-  #chooseEarly(id: string, open: Open, turn: Turn): void {
-    const able = this.#options.roster.all().filter(({ view }) => canDo(view, open.record.asked.need_type));
-    if (able.length > 0 && able.every(({ address }) => open.offers!.has(address))) this.#choose(id, open, turn);
+  #chooseEarly(id: string, open: OpenNeed, turn: Turn): void {
+    const capable = this.#options.roster.all().filter(({ view }) => canDo(view, open.record.asked.need_type));
+    if (capable.length > 0 && capable.every(({ address }) => open.offers!.has(address))) this.#choose(id, open, turn);
   }
 
-  #call(id: string, open: Open, turn: Turn, except: string | null = null): void {
+  #callForOffers(id: string, open: OpenNeed, turn: Turn, except: string | null = null): void {
     const { group, timing, me, ownOffer, roster } = this.#options;
     const { now, out } = turn;
-    const { asked } = open.record;
+    const { asked: request } = open.record;
     if (this.#isStopped || this.#awaitsPaused(open)) return this.#park(id, open, turn);
     this.#parked.delete(id);
-    for (const { address, view } of roster.all()) if (canDo(view, asked.need_type)) roster.expect(address, now);
+    for (const { address, view } of roster.all()) if (canDo(view, request.need_type)) roster.expect(address, now);
     open.offers = new Map();
     open.spent.clear();
     if (except !== null) open.spent.add(except);
-    const need = { need_id: id, need_type: asked.need_type, urgency: asked.urgency };
+    const need = { need_id: id, need_type: request.need_type, urgency: request.urgency };
     out.send({
       contract: fleet.NeedIntent,
-      data: { sender: `${me}/${fleet.FLEET_ROOM}`, ...need, answer_within_ms: timing.offerMs },
+      data: { sender: `${me}/${fleet.FLEET_ACTOR}`, ...need, answer_within_ms: timing.offerMs },
       audience: group,
       subject: id,
       ttl: timing.leaseMs,
-      priority: LAST[asked.urgency],
+      priority: PRIORITY_BY_URGENCY[request.urgency],
     });
-    out.timer(timerOf(id), now + timing.offerMs);
-    const own = ownOffer(asked.need_type);
+    out.timer(timerKey(id), now + timing.offerMs);
+    const own = ownOffer(request.need_type);
     if (own !== null) open.offers.set(me, own);
     this.#chooseEarly(id, open, turn);
   }
@@ -281,37 +281,37 @@ export class Needs {
   }
 
   /** Returns the shards that could take the request, now or after a pause. */
-  #candidates({ record, denied }: Open): readonly fleet.ShardView[] {
+  #candidates({ record, denied }: OpenNeed): readonly fleet.ShardView[] {
     const all = this.#options.roster.all();
     return all.flatMap(({ address, view }) => (hasHandler(view, record.asked.need_type) && !denied.has(address) ? [view] : []));
   }
 
-  #awaitsPaused(open: Open): boolean {
+  #awaitsPaused(open: OpenNeed): boolean {
     const candidates = this.#candidates(open);
     return candidates.length > 0 && candidates.every(({ paused }) => paused !== undefined);
   }
 
-  #park(id: string, open: Open, turn: Turn): void {
+  #park(id: string, open: OpenNeed, turn: Turn): void {
     const { me, mode, roster } = this.#options;
-    const { until, asked } = open.record;
+    const { until, asked: request } = open.record;
     open.offers = null;
     this.#parked.add(id);
     if (mode() === null) return;
-    if (turn.now < until) return turn.out.timer(timerOf(id), until);
+    if (turn.now < until) return turn.out.timer(timerKey(id), until);
     const halted = this.#candidates(open).flatMap(({ name, paused }) => (paused === 'halted' ? [name] : []));
-    const who = this.#isStopped ? roster.nameOf(me) : halted.join(', ');
-    const late = `the deadline of ${asked.need_type} passed while`;
+    const haltedNames = this.#isStopped ? roster.shardName(me) : halted.join(', ');
+    const late = `the deadline of ${request.need_type} passed while`;
     const end =
-      who === ''
+      haltedNames === ''
         ? ({ code: 'timeout', detail: `${late} only standbys had a handler for it` } as const)
-        : ({ code: 'halted', detail: `${late} a halt covered ${who}: repeat the request after skein resume` } as const);
+        : ({ code: 'halted', detail: `${late} a halt covered ${haltedNames}: repeat the request after skein resume` } as const);
     this.#end(id, open, { status: 'failed', ...end }, turn);
   }
 
-  #choose(id: string, open: Open, turn: Turn): void {
+  #choose(id: string, open: OpenNeed, turn: Turn): void {
     if (this.#isStopped) return this.#park(id, open, turn);
     const best = turn.now < open.record.until ? this.#best(id, open, turn.now) : null;
-    if (best !== null) return this.#give(id, open, best, turn);
+    if (best !== null) return this.#assign(id, open, best, turn);
     if (this.#awaitsPaused(open)) return this.#park(id, open, turn);
     this.#parked.delete(id);
     const { record } = open;
@@ -323,18 +323,18 @@ export class Needs {
     );
     // Do not fail as denied after only one round: a shard that has just opened may not know all its peers yet.
     if ((rounds > 1 || !retry.ok) && open.denied.size > 0 && this.#candidates(open).length === 0)
-      return this.#end(id, open, { status: 'failed', code: 'denied', detail: triesOf(record) }, turn);
+      return this.#end(id, open, { status: 'failed', code: 'denied', detail: formatAttempts(record) }, turn);
     if (!retry.ok) {
       const code = retry.reason === 'deadline' ? 'timeout' : 'failed';
-      return this.#end(id, open, { status: 'failed', code, detail: this.#whyNobody(record) }, turn);
+      return this.#end(id, open, { status: 'failed', code, detail: this.#describeFailure(record) }, turn);
     }
     open.offers = null;
     this.#put(id, open, { rounds, holder: null }, turn);
-    turn.out.timer(timerOf(id), retry.at);
+    turn.out.timer(timerKey(id), retry.at);
   }
 
   /** Picks the best offer: by scope, then by load and reputation, then by a deterministic tie-break that differs per request. */
-  #best(id: string, { offers, spent, denied, record }: Open, now: Millis): string | null {
+  #best(id: string, { offers, spent, denied, record }: OpenNeed, now: Millis): string | null {
     const { roster } = this.#options;
     const { need_type, scope = {} } = record.asked;
     const offering = [...offers!.keys()].filter(
@@ -349,21 +349,21 @@ export class Needs {
     return rankBids(id, bids, scope)[0]?.address ?? null;
   }
 
-  #give(id: string, open: Open, to: string, turn: Turn): void {
+  #assign(id: string, open: OpenNeed, to: string, turn: Turn): void {
     const { me } = this.#options;
     const { record } = open;
-    const given = acquireLease({ ...open.lease, holder: null }, to, turn.now, this.#firstLease);
-    if (!given.ok) return;
-    open.lease = given.record;
+    const acquired = acquireLease({ ...open.lease, holder: null }, to, turn.now, this.#firstLease);
+    if (!acquired.ok) return;
+    open.lease = acquired.record;
     open.spent.add(to);
     this.#parked.delete(id);
     this.#options.roster.expect(to, turn.now);
-    const fence = given.record.token;
+    const fence = acquired.record.token;
     const { need_type, entity_id, input, urgency, via } = record.asked;
     turn.out.send({
       contract: fleet.RequestIntent,
       data: {
-        sender: `${me}/${fleet.FLEET_ROOM}`,
+        sender: `${me}/${fleet.FLEET_ACTOR}`,
         recipient: to,
         request_id: id,
         need_type,
@@ -372,7 +372,7 @@ export class Needs {
         within_ms: Math.max(1, record.until - turn.now),
         work: { input },
         fence,
-        ...traceOf(record.asked),
+        ...traceFields(record.asked),
         ...(via === undefined ? {} : { via }),
       },
       audience: to,
@@ -384,30 +384,30 @@ export class Needs {
       ...(record.fence === 0 ? {} : { revokes: `${id}/${record.fence}` }),
     });
     this.#put(id, open, { fence, holder: to }, turn);
-    turn.out.timer(timerOf(id), Math.min(given.record.expiresAt, record.until));
+    turn.out.timer(timerKey(id), Math.min(acquired.record.expiresAt, record.until));
   }
 
-  #another(id: string, open: Open, why: string, turn: Turn): void {
+  #reassign(id: string, open: OpenNeed, why: string, turn: Turn): void {
     const { record } = open;
-    const shard = this.#options.roster.nameOf(record.holder!);
+    const shard = this.#options.roster.shardName(record.holder!);
     const tried = [...record.tried, { shard, why: why.slice(0, DETAIL_CHARS_MAX) }].slice(-TRIED_MAX);
     this.#put(id, open, { holder: null, tried }, turn);
     turn.out.measure('skein_fleet_retaken_works_total', 1);
     // Offers are not stored, so a new call is needed after a restart.
-    if (turn.now < record.until && open.offers === null) this.#call(id, open, turn);
+    if (turn.now < record.until && open.offers === null) this.#callForOffers(id, open, turn);
     else this.#choose(id, open, turn);
   }
 
-  #end(id: string, open: Open, end: fleet.NeedEnd, turn: Turn): void {
+  #end(id: string, open: OpenNeed, end: fleet.NeedEnd, turn: Turn): void {
     // Without the input: together with the result it could exceed the size of a record.
     this.#put(id, open, { end, holder: null, asked: { ...open.record.asked, input: '' } }, turn);
     this.#open.delete(id);
     this.#parked.delete(id);
-    turn.out.timer(timerOf(id), null);
+    turn.out.timer(timerKey(id), null);
     turn.out.measure('skein_fleet_ended_works_total', 1);
-    const { asked, fence } = open.record;
+    const { asked: request, fence } = open.record;
     const how = end.status === 'done' ? { by: end.by } : { code: end.code ?? 'failed' };
-    const body = { need: id, type: asked.need_type, status: end.status, fence, ...how, ...traceOf(asked) };
+    const body = { need: id, type: request.need_type, status: end.status, fence, ...how, ...traceFields(request) };
     turn.out.audit({ kind: 'decision', body });
     this.#ended.push(id);
     for (const oldest of this.#ended.splice(0, this.#ended.length - ENDED_MAX)) {
@@ -416,26 +416,26 @@ export class Needs {
     }
   }
 
-  #whyNobody(record: NeedRecord): string {
-    const { asked, rounds } = record;
+  #describeFailure(record: NeedRecord): string {
+    const { asked: request, rounds } = record;
     const all = this.#options.roster.all();
-    const able = all.filter(({ view }) => canDo(view, asked.need_type)).map(({ view }) => view.name);
-    const who = `shards with a handler: ${able.join(', ') || 'none'} (${all.length} running)`;
-    const why = triesOf(record);
+    const capable = all.filter(({ view }) => canDo(view, request.need_type)).map(({ view }) => view.name);
+    const handlers = `shards with a handler: ${capable.join(', ') || 'none'} (${all.length} running)`;
+    const why = formatAttempts(record);
     const next =
-      able.length === 0
-        ? `open a shard with a handler for ${asked.need_type}`
+      capable.length === 0
+        ? `open a shard with a handler for ${request.need_type}`
         : 'retry, or open another shard with this capability';
-    return `no shard completed ${asked.need_type} by round ${rounds + 1}; ${who}${why === '' ? '' : `; ${why}`}; ${next}`;
+    return `no shard completed ${request.need_type} by round ${rounds + 1}; ${handlers}${why === '' ? '' : `; ${why}`}; ${next}`;
   }
 
-  #put(id: string, open: Open, change: Partial<NeedRecord>, { out }: Turn): void {
+  #put(id: string, open: OpenNeed, change: Partial<NeedRecord>, { out }: Turn): void {
     open.record = { ...open.record, ...change };
     out.put(fleet.NEED_TABLE, id, open.record as unknown as Json);
   }
 }
 
-function triesOf({ tried }: NeedRecord): string {
+function formatAttempts({ tried }: NeedRecord): string {
   return tried.map(({ shard, why }) => `${shard} ${why}`).join('; ');
 }
 
@@ -443,6 +443,6 @@ function cancellation(id: string, fence: number, holder: string): Draft<fleet.Ca
   return { contract: fleet.CancelIntent, data: { request_id: id, fence }, audience: holder, subject: id, priority: 0 };
 }
 
-function timerOf(id: string): string {
+function timerKey(id: string): string {
   return `need/${id}`;
 }

@@ -5,7 +5,7 @@
 import type { fleet } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 
-export function checksumOf({ need_type: capability, input, entity_id: entity }: fleet.Asked): string {
+export function requestChecksum({ need_type: capability, input, entity_id: entity }: fleet.Asked): string {
   // A large input is the name of a file. That name differs each time but ends with the hash of the content, so use only that
   // part.
   const content = input.startsWith('file:') ? input.slice(input.lastIndexOf('-')) : input;

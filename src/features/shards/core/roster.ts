@@ -35,7 +35,7 @@ export class Roster {
   readonly #names = new Map<string, string>();
   /** Idle shards from which a message is expected, and since when. Their heartbeats are too rare to reveal a failure in time. */
   readonly #expected = new Map<string, Millis>();
-  readonly #record = new Reputation();
+  readonly #reputation = new Reputation();
   readonly #me: string;
   readonly #leaseMs: Millis;
 
@@ -45,7 +45,7 @@ export class Roster {
   }
 
   /** Records a heartbeat. Returns false if the sender is new and the fleet is full. */
-  hear(address: string, view: fleet.ShardView, now: Millis): boolean {
+  recordHeartbeat(address: string, view: fleet.ShardView, now: Millis): boolean {
     if (!this.#peers.has(address) && this.#peers.size >= SHARDS_MAX) return false;
     this.confirm(address);
     this.#names.set(address, view.name);
@@ -101,18 +101,18 @@ export class Roster {
     return [...this.#peers.values()].toSorted((a, b) => (a.address < b.address ? -1 : 1));
   }
 
-  nameOf(address: string): string {
+  shardName(address: string): string {
     return this.#names.get(address) ?? address;
   }
 
   /** Records whether a shard completed an assignment, for its reputation. */
-  judge(piece: string, address: string, holds: boolean, now: Millis): void {
-    this.#record.set(piece, { rater: this.#me, author: address, claim: piece, scope: '', holds, at: now });
+  recordOutcome(assignment: string, address: string, succeeded: boolean, now: Millis): void {
+    this.#reputation.set(assignment, { rater: this.#me, author: address, claim: assignment, scope: '', holds: succeeded, at: now });
   }
 
   /** Returns reputation scores in thousandths. A shard that is not listed in `of` has the score `unknown`. */
   scores(now: Millis): { readonly of: ReadonlyMap<string, number>; readonly unknown: number } {
-    return { of: this.#record.scores(RULES, now), unknown: RULES.initial };
+    return { of: this.#reputation.scores(RULES, now), unknown: RULES.initial };
   }
 }
 

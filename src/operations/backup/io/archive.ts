@@ -34,13 +34,13 @@ export class ArchiveError extends Error {
 }
 
 /** Builds the ustar header of a file. Returns null if the name does not fit. */
-function headerOf(path: string, bytes: number): Buffer | null {
+function buildHeader(path: string, bytes: number): Buffer | null {
   const whole = Buffer.from(path);
   // A name of over 100 bytes is split at a slash, and its first part goes into the prefix field.
-  const cut = whole.length <= 100 ? -1 : whole.indexOf('/', whole.length - 101);
-  if (whole.length > 100 && (cut < 1 || cut > 155)) return null;
+  const splitAt = whole.length <= 100 ? -1 : whole.indexOf('/', whole.length - 101);
+  if (whole.length > 100 && (splitAt < 1 || splitAt > 155)) return null;
   const header = Buffer.alloc(BLOCK);
-  whole.copy(header, 0, cut + 1);
+  whole.copy(header, 0, splitAt + 1);
   header.write('0000600\x000000000\x000000000\x00', 100, 'latin1');
   if (bytes < OCTAL_MAX) header.write(bytes.toString(8).padStart(11, '0'), 124, 'latin1');
   else {
@@ -49,13 +49,13 @@ function headerOf(path: string, bytes: number): Buffer | null {
   }
   header.write('00000000000\x00        0', 136, 'latin1');
   header.write('ustar\x0000', 257, 'latin1');
-  if (cut > 0) whole.copy(header, 345, 0, cut);
+  if (splitAt > 0) whole.copy(header, 345, 0, splitAt);
   const sum = header.reduce((total, byte) => total + byte, 0);
   header.write(`${sum.toString(8).padStart(6, '0')}\x00 `, 148, 'latin1');
   return header;
 }
 
-const paddingOf = (bytes: number): number => (BLOCK - (bytes % BLOCK)) % BLOCK;
+const paddingBytes = (bytes: number): number => (BLOCK - (bytes % BLOCK)) % BLOCK;
 
 export class ArchiveWriter {
   readonly #path: string;
@@ -98,19 +98,19 @@ export class ArchiveWriter {
    * Writes the manifest, made of `says` and the list of parts, and moves the archive into place. Rejects with EEXIST if the file
    * exists.
    */
-  async finish(says: object): Promise<{ readonly bytes: number; readonly sha256: string }> {
-    const text = Buffer.from(JSON.stringify({ ...says, parts: this.#parts }));
+  async finish(metadata: object): Promise<{ readonly bytes: number; readonly sha256: string }> {
+    const text = Buffer.from(JSON.stringify({ ...metadata, parts: this.#parts }));
     const sha256 = createHash('sha256').update(text).digest('hex');
     await this.#write(`manifest-${sha256}.json`, text);
     await this.#put(Buffer.alloc(2 * BLOCK));
     await this.#file.sync();
     await this.#file.close();
-    await this.#place();
+    await this.#moveIntoPlace();
     return { bytes: this.#bytes, sha256 };
   }
 
   /** Uses a hard link, which never overwrites a file. Falls back to a rename on file systems without links, such as FAT. */
-  async #place(): Promise<void> {
+  async #moveIntoPlace(): Promise<void> {
     try {
       await link(this.#draft.path, this.#path);
     } catch (error) {
@@ -131,16 +131,16 @@ export class ArchiveWriter {
     const file = typeof from === 'string' ? await open(from, constants.O_RDONLY | constants.O_NOFOLLOW) : null;
     try {
       const bytes = typeof from === 'string' ? (await file!.stat()).size : from.length;
-      const header = headerOf(path, bytes);
+      const header = buildHeader(path, bytes);
       if (header === null) return null;
       await this.#put(header);
       const hash = createHash('sha256');
-      const content = file === null ? [from as Uint8Array] : chunksOf(file, path, 0, bytes);
+      const content = file === null ? [from as Uint8Array] : readChunks(file, path, 0, bytes);
       for await (const chunk of content) {
         hash.update(chunk);
         await this.#put(chunk);
       }
-      await this.#put(Buffer.alloc(paddingOf(bytes)));
+      await this.#put(Buffer.alloc(paddingBytes(bytes)));
       return { path, bytes, sha256: hash.digest('hex') };
     } finally {
       await file?.close();
@@ -165,13 +165,13 @@ export class Archive {
 
   private constructor(
     file: FileHandle,
-    { parts, says, sha256 }: Pick<Archive, 'parts' | 'says' | 'sha256'>,
+    { parts, says: metadata, sha256 }: Pick<Archive, 'parts' | 'says' | 'sha256'>,
     starts: Map<string, number>,
   ) {
     this.#file = file;
     this.#known = new Map(parts.map((part) => [part.path, { ...part, start: starts.get(part.path)! }]));
     this.parts = parts;
-    this.says = says;
+    this.says = metadata;
     this.sha256 = sha256;
   }
 
@@ -193,7 +193,7 @@ export class Archive {
         if (at + BLOCK + bytes > size) throw new ArchiveError(`it is truncated inside ${name}`);
         found.push({ path: name, bytes });
         starts.set(name, at + BLOCK);
-        at += BLOCK + bytes + paddingOf(bytes);
+        at += BLOCK + bytes + paddingBytes(bytes);
       }
       const last = found.pop();
       const sha256 = /^manifest-([0-9a-f]{64})\.json$/.exec(last?.path ?? '')?.[1];
@@ -202,7 +202,7 @@ export class Archive {
       if (at + 2 * BLOCK !== size || (await blockAt(file, at + BLOCK, size)).some((byte) => byte !== 0))
         throw new ArchiveError('it has extra data after the end marker');
       const archive = new Archive(file, { parts: [{ ...last, sha256 }], says: {}, sha256 }, starts);
-      const { parts, ...says } = manifestIn(await archive.read(last.path));
+      const { parts, ...metadata } = parseManifest(await archive.read(last.path));
       if (
         parts.length !== found.length ||
         parts.some(({ path: name, bytes }, i) => found[i]!.path !== name || found[i]!.bytes !== bytes)
@@ -210,7 +210,7 @@ export class Archive {
         throw new ArchiveError('its manifest does not match the files that it contains');
       if (parts.some(({ path: name }, i) => i > 0 && parts[i - 1]!.path >= name))
         throw new ArchiveError('its files are not sorted by name');
-      return new Archive(file, { parts, says, sha256 }, starts);
+      return new Archive(file, { parts, says: metadata, sha256 }, starts);
     } catch (error) {
       await file.close();
       throw error;
@@ -224,19 +224,19 @@ export class Archive {
   /** Reads a small part into memory. Throws `ArchiveError` if it does not match its hash. */
   async read(path: string): Promise<Buffer> {
     const chunks: Uint8Array[] = [];
-    await this.#each(path, async (chunk) => void chunks.push(Uint8Array.from(chunk)));
+    await this.#readVerified(path, async (chunk) => void chunks.push(Uint8Array.from(chunk)));
     return Buffer.concat(chunks);
   }
 
   /**
-   * Extracts a part to a new file below `directory`, which is durable after `flushed`. After an `ArchiveError`, discard the file.
+   * Extracts a part to a new file below `directory`, which is durable after `flushDirectory`. After an `ArchiveError`, discard the file.
    */
   async extract(path: string, directory: string): Promise<void> {
     const target = join(directory, path);
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
     const file = await open(target, 'wx', 0o600);
     try {
-      await this.#each(path, async (chunk) => {
+      await this.#readVerified(path, async (chunk) => {
         for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at)).bytesWritten;
       });
     } finally {
@@ -244,14 +244,14 @@ export class Archive {
     }
   }
 
-  async #each(path: string, take: (chunk: Uint8Array) => Promise<void>): Promise<void> {
+  async #readVerified(path: string, take: (chunk: Uint8Array) => Promise<void>): Promise<void> {
     const { start, bytes, sha256 } = this.#known.get(path)!;
     const hash = createHash('sha256');
-    for await (const chunk of chunksOf(this.#file, path, start, bytes)) {
+    for await (const chunk of readChunks(this.#file, path, start, bytes)) {
       hash.update(chunk);
       await take(chunk);
     }
-    const padding = Buffer.alloc(paddingOf(bytes));
+    const padding = Buffer.alloc(paddingBytes(bytes));
     await this.#file.read(padding, 0, padding.length, start + bytes);
     if (hash.digest('hex') !== sha256 || padding.some((byte) => byte !== 0))
       throw new ArchiveError(`${path} does not match its checksum: the backup was changed`);
@@ -259,7 +259,7 @@ export class Archive {
 }
 
 /** Yields `bytes` bytes from the offset `start`. The buffer is reused, so each chunk is valid only until the next. */
-async function* chunksOf(file: FileHandle, path: string, start: number, bytes: number): AsyncGenerator<Uint8Array> {
+async function* readChunks(file: FileHandle, path: string, start: number, bytes: number): AsyncGenerator<Uint8Array> {
   const chunk = Buffer.allocUnsafe(Math.min(CHUNK, bytes));
   for (let done = 0; done < bytes;) {
     // oxlint-disable-next-line no-await-in-loop -- one portion after the other
@@ -283,20 +283,20 @@ function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
   const prefix = text(345, 155);
   const path = `${prefix === '' ? '' : `${prefix}/`}${text(0, 100)}`;
   const bytes = header[124] === 0x80 ? Number(header.readBigUInt64BE(128)) : Number.parseInt(text(124, 12), 8);
-  const same = Number.isSafeInteger(bytes) && bytes >= 0 ? headerOf(path, bytes) : null;
+  const same = Number.isSafeInteger(bytes) && bytes >= 0 ? buildHeader(path, bytes) : null;
   if (same === null || !same.equals(header)) throw new ArchiveError(`invalid archive header at byte ${at}`);
   return { path, bytes };
 }
 
-function manifestIn(text: Buffer): { readonly parts: readonly Part[] } & Record<string, unknown> {
-  const read = parsed(text);
+function parseManifest(text: Buffer): { readonly parts: readonly Part[] } & Record<string, unknown> {
+  const read = parseJsonOrNull(text);
   const isPart = (one: Partial<Part> | null): boolean =>
     typeof one?.path === 'string' && Number.isSafeInteger(one.bytes) && /^[0-9a-f]{64}$/.test(String(one.sha256));
   if (!Array.isArray(read?.parts) || !read.parts.every(isPart)) throw new ArchiveError('its manifest cannot be read');
-  return read as ReturnType<typeof manifestIn>;
+  return read as ReturnType<typeof parseManifest>;
 }
 
-function parsed(text: Buffer): { readonly parts?: unknown } | null {
+function parseJsonOrNull(text: Buffer): { readonly parts?: unknown } | null {
   try {
     return JSON.parse(text.toString()) as { readonly parts?: unknown } | null;
   } catch {
@@ -305,9 +305,9 @@ function parsed(text: Buffer): { readonly parts?: unknown } | null {
 }
 
 /** Flushes everything below a directory to disk. Linux does it in one call; syncing 20,000 files one by one takes a minute. */
-export async function flushed(directory: string): Promise<void> {
-  const wish = { cwd: '/', env: { PATH: process.env.PATH ?? '' }, timeoutMs: 600_000, keepBytes: 1000, outputBytesMax: 1000 };
-  if (process.platform === 'linux' && (await direct(['sync', '-f', directory], wish)).exitCode === 0) return;
+export async function flushDirectory(directory: string): Promise<void> {
+  const execOptions = { cwd: '/', env: { PATH: process.env.PATH ?? '' }, timeoutMs: 600_000, keepBytes: 1000, outputBytesMax: 1000 };
+  if (process.platform === 'linux' && (await direct(['sync', '-f', directory], execOptions)).exitCode === 0) return;
   for (const entry of await readdir(directory, { recursive: true, withFileTypes: true }))
     // oxlint-disable-next-line no-await-in-loop -- as many at once as the disk takes would be no faster
     await syncPath(join(entry.parentPath, entry.name));

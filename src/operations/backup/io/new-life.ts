@@ -19,25 +19,25 @@ export function copyDatabase(path: string, to: string): void {
 }
 
 /**
- * Raises the counters of a restored database to `life`, in seconds since 1970, and clears its process entries. Throws
+ * Raises the counters of a restored database to `counterFloor`, in seconds since 1970, and clears its process entries. Throws
  * `StoreError`, also if the database has views or unknown triggers.
  */
-export function beginNewLife(path: string, life: number): void {
+export function prepareRestoredDatabase(path: string, counterFloor: number): void {
   let database: DatabaseSync | null = null;
   try {
     database = new DatabaseSync(path);
     const has = (table: string): boolean =>
       database!.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?").get(table) !== undefined;
     const others = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
-    if (others.some(({ sql }) => !GUARD.test(String(sql)))) throw new Error('it contains triggers or views');
+    if (others.some(({ sql }) => !APPEND_ONLY_TRIGGER.test(String(sql)))) throw new Error('it contains triggers or views');
     transaction(database, () => {
-      if (has('host')) database!.prepare(STORE).run(life);
+      if (has('host')) database!.prepare(RAISE_INCARNATION).run(counterFloor);
       if (has('present')) database!.exec('DELETE FROM present; DELETE FROM permitted');
       if (!has('entry')) return;
       database!.exec("DELETE FROM entry WHERE key = 'hub' OR key LIKE 'member/%'");
-      database!.prepare(LEASES).run(life);
+      database!.prepare(RAISE_LEASE_TOKENS).run(counterFloor);
       // Revisions continue from the newest row, and each placement of an agent is a revision, so this raises those too.
-      database!.prepare(REVISION).run(life);
+      database!.prepare(RAISE_REVISION).run(counterFloor);
     });
   } catch (error) {
     throw storeError(path, error);
@@ -47,13 +47,13 @@ export function beginNewLife(path: string, life: number): void {
 }
 
 /** The only trigger that is allowed: one that keeps a table append-only. */
-const GUARD = /^CREATE TRIGGER \w+ BEFORE (?:UPDATE|DELETE) ON \w+ BEGIN SELECT raise\(ABORT, '[^']*'\); END$/;
-const STORE = 'UPDATE host SET incarnation = max(incarnation, ?), pid = NULL, started = NULL';
-const REVISION = `
+const APPEND_ONLY_TRIGGER = /^CREATE TRIGGER \w+ BEFORE (?:UPDATE|DELETE) ON \w+ BEGIN SELECT raise\(ABORT, '[^']*'\); END$/;
+const RAISE_INCARNATION = 'UPDATE host SET incarnation = max(incarnation, ?), pid = NULL, started = NULL';
+const RAISE_REVISION = `
   INSERT OR REPLACE INTO entry (realm, key, value, revision)
   SELECT '', 'restored', NULL, max(?, coalesce(max(revision), 0) + 1) FROM entry
 `;
-const LEASES = `
+const RAISE_LEASE_TOKENS = `
   UPDATE entry SET value = json_set(value, '$.token', max(json_extract(value, '$.token'), ?))
   WHERE json_valid(value) AND json_type(value, '$.token') = 'integer' AND json_type(value, '$.beat') = 'integer'
 `;

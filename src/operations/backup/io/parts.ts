@@ -52,7 +52,7 @@ export function partKind(path: string): PartKind | null {
   return PARTS.find(([, pattern]) => pattern.test(path))?.[0] ?? null;
 }
 
-export interface Found {
+export interface StateFile {
   /** Relative to the state directory, with forward slashes. */
   readonly path: string;
   /** Null for an unknown file, and for anything that is not a regular file, such as a link or a socket. */
@@ -60,9 +60,9 @@ export interface Found {
 }
 
 /** Lists the files of a state directory, or only those in its subdirectory `below`, sorted by code units. */
-export function partsIn(home: string, below = ''): readonly Found[] {
+export function listStateFiles(home: string, below = ''): readonly StateFile[] {
   const entries: readonly Dirent[] = readdirSync(join(home, below), { recursive: true, withFileTypes: true });
-  const found = entries.flatMap((entry): Found[] => {
+  const found = entries.flatMap((entry): StateFile[] => {
     if (entry.isDirectory()) return [];
     const path = relative(home, join(entry.parentPath, entry.name));
     const kind = partKind(path);

@@ -1,9 +1,9 @@
 /** Reads ledgers once, merged by time, and builds their post-mortem. Memory does not grow with the number of completed messages. */
 import { StoreError } from '../../../core/ports/store.ts';
-import { bodyOf, type ReadEntry, readEntry } from '../search.ts';
+import { parseEntryBody, type ReadEntry, readEntry } from '../search.ts';
 import type { LedgerSource } from '../sources.ts';
 import type { FleetLedgers } from '../types.ts';
-import { eventOf, isTime, type LedgerEvent } from './events.ts';
+import { toLedgerEvent, isTime, type LedgerEvent } from './events.ts';
 import { HaltTracker } from './halt-tracker.ts';
 import { plusOne } from './tally.ts';
 import type { Citation, Counted, EventKind, Period, Postmortem, TimelineRow } from './types.ts';
@@ -42,8 +42,8 @@ export async function buildPostmortem(
   for await (const { entry, reader } of merged(readers)) {
     if (entry.at > period.until) continue;
     const [cited, isInPeriod] = [{ ledger: entry.ledger, entry: entry.index, at: entry.at }, entry.at >= period.since];
-    const body = entry.kind === 'activity.intent' ? {} : bodyOf(entry);
-    const event = body && eventOf(entry, body, reader.previousAt);
+    const body = entry.kind === 'activity.intent' ? {} : parseEntryBody(entry);
+    const event = body && toLedgerEvent(entry, body, reader.previousAt);
     if (isInPeriod) covered = plusOne(covered, cited);
     if (isInPeriod && body === null) reader.unreadable += 1;
     if (event !== null) events.add(event, cited, isInPeriod);
@@ -66,7 +66,7 @@ class Events {
   readonly #impact: Partial<Record<EventKind, Counted>> = {};
   readonly #timeline: TimelineRow[] = [];
   /** By kind and group: the index of the timeline row that the next similar event joins. */
-  readonly #growing = new Map<string, number>();
+  readonly #openRows = new Map<string, number>();
   readonly #haltEpochs = new Set<number>();
   readonly #halts = new HaltTracker();
   readonly #letters = new Map<string, Citation>();
@@ -104,17 +104,17 @@ class Events {
   #list({ kind, text, group }: LedgerEvent, cited: Citation): void {
     const [key, single] = [`${kind} ${group}`, { kind, text, ...plusOne(null, cited) }];
     if (group === undefined) {
-      this.#growing.clear(); // so that no row spans a halt, a restart or a flag change
+      this.#openRows.clear(); // so that no row spans a halt, a restart or a flag change
       this.#timeline.push(single);
       return;
     }
-    const at = this.#growing.get(key) ?? -1;
+    const at = this.#openRows.get(key) ?? -1;
     const row = this.#timeline[at];
     if (row !== undefined && cited.at - row.last.at <= GROUP_GAP_MS) this.#timeline[at] = { ...row, ...plusOne(row, cited) };
     else if (this.#groupedRows === GROUPED_ROWS_MAX) this.#omitted += 1;
     else {
       this.#groupedRows += 1;
-      this.#growing.set(key, this.#timeline.push(single) - 1);
+      this.#openRows.set(key, this.#timeline.push(single) - 1);
     }
   }
 }

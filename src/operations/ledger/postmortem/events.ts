@@ -5,7 +5,7 @@
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import { formatEntry } from '../entry-text.ts';
-import { decisionIn } from '../policy-decisions.ts';
+import { parsePolicyDecision } from '../policy-decisions.ts';
 import type { ReadEntry } from '../search.ts';
 import type { EventKind } from './types.ts';
 
@@ -25,7 +25,7 @@ const DETAIL_CHARS_MAX = 300;
 const COMPLETED: LedgerEvent = { kind: 'completed', text: '' };
 
 /** The event that an entry records, or null. `previousAt` is the time of the previous entry in its ledger. */
-export function eventOf(entry: ReadEntry, body: Body, previousAt: number | null): LedgerEvent | null {
+export function toLedgerEvent(entry: ReadEntry, body: Body, previousAt: number | null): LedgerEvent | null {
   switch (entry.kind) {
     case 'host.started': {
       if (body['incarnation'] === 1) return { kind: 'start', text: 'The host started.' };
@@ -71,24 +71,24 @@ function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
   if (state !== 'RUNNING') {
     const what = scope === 'global' ? 'everything' : show(scope);
-    return { kind: 'halt', halt, text: `${show(by)} ordered ${id}, ${state} for ${what}${because(reason)}` };
+    return { kind: 'halt', halt, text: `${show(by)} ordered ${id}, ${state} for ${what}${reasonSuffix(reason)}` };
   }
   if (ends === undefined) return null;
-  return { kind: 'resume', halt, text: `${show(by)} lifted ${id}${because(show(reason).replace(/^halt\/\d+: /, ''))}` };
+  return { kind: 'resume', halt, text: `${show(by)} lifted ${id}${reasonSuffix(show(reason).replace(/^halt\/\d+: /, ''))}` };
 }
 
 function refusalEvent({ letter, type, reason, detail, error }: Body): LedgerEvent {
   if (typeof letter !== 'string')
-    return { kind: 'failure', text: `The host refused an input${because(detail ?? error)}`, group: 'input' };
+    return { kind: 'failure', text: `The host refused an input${reasonSuffix(detail ?? error)}`, group: 'input' };
   const group = `${show(type)} ${show(reason)}`;
   if (typeof detail === 'string' && detail.startsWith('evicted '))
     return { kind: 'dead-letter-dropped', text: `A dead letter of ${show(type)} was ${detail}.`, group, subject: letter };
-  const text = `${show(type ?? 'A message')} became a dead letter (${show(reason)})${because(detail)}`;
+  const text = `${show(type ?? 'A message')} became a dead letter (${show(reason)})${reasonSuffix(detail)}`;
   return { kind: 'dead-letter', text, group, subject: letter };
 }
 
 function denialEvent(entry: ReadEntry): LedgerEvent | null {
-  const decision = decisionIn(entry);
+  const decision = parsePolicyDecision(entry);
   if (decision?.verdict !== 'denied') return null;
   const { action, agent, reason, rules } = decision;
   const by = rules.length === 0 ? '' : ` by the rule ${rules.join(', ')}`;
@@ -114,12 +114,12 @@ function flowEvent(body: Body): LedgerEvent | null {
   if (typeof requested === 'string')
     return {
       kind: 'approval-request',
-      text: `${show(took)} was held for approval${because(requested)}`,
+      text: `${show(took)} was held for approval${reasonSuffix(requested)}`,
       group: requested,
       subject,
     };
-  const [kind, verb] = decision === 'approve' ? (['approval', 'approved'] as const) : (['rejection', 'rejected'] as const);
-  const text = `${show(by)} ${verb} ${show(took)}${because(comment)}`;
+  const [kind, pastTense] = decision === 'approve' ? (['approval', 'approved'] as const) : (['rejection', 'rejected'] as const);
+  const text = `${show(by)} ${pastTense} ${show(took)}${reasonSuffix(comment)}`;
   return { kind, text, group: text, subject };
 }
 
@@ -129,7 +129,7 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
   const what = typeof failed === 'string' ? `failed attempt ${show(attempt)} at` : 'gave up on';
   return {
     kind: 'failure',
-    text: `The agent ${show(agent)} ${what} ${show(took)}${because(detail)}`,
+    text: `The agent ${show(agent)} ${what} ${show(took)}${reasonSuffix(detail)}`,
     group: `${show(agent)} ${show(took)} ${show(failed ?? final)} ${typeof failed}`,
   };
 }
@@ -157,26 +157,26 @@ function controlEvent(body: Body): LedgerEvent | null {
     const share = typeof percent === 'number' && percent < 100 ? ` for ${percent} % of the messages` : '';
     const change =
       value === null ? `reset the flag ${show(flag)}` : `set the flag ${show(flag)} to ${show(JSON.stringify(value))}${share}`;
-    return { kind: 'flag', text: `${show(by)} ${change}${because(reason)}` };
+    return { kind: 'flag', text: `${show(by)} ${change}${reasonSuffix(reason)}` };
   }
   if (typeof letter === 'string' && (done === 'retried' || done === 'dropped'))
     return { kind: `dead-letter-${done}`, text: `${show(by)} ${done} a dead letter.`, group: show(by), subject: letter };
   if (typeof alert === 'string') {
     const group = `${show(alert)} ${body['state'] === 'resolved' ? 'was resolved' : 'fired'}`;
-    return { kind: 'alert', text: `The alert ${group}${because(detail)}`, group };
+    return { kind: 'alert', text: `The alert ${group}${reasonSuffix(detail)}`, group };
   }
   if (typeof account === 'string')
     return { kind: 'alert', text: `The budget of ${show(account)} was exhausted.`, group: account };
-  if (typeof stop === 'string') return { kind: 'stop', text: `The run began to stop (${show(stop)})${because(detail)}` };
+  if (typeof stop === 'string') return { kind: 'stop', text: `The run began to stop (${show(stop)})${reasonSuffix(detail)}` };
   if (typeof release !== 'object' || release === null) return null;
   const { edition, state, share, why } = release as Body;
   const now = state === 'trying' ? `gets ${show(share)} % of the messages` : `was ${show(state).replace('-', ' ')}`;
-  return { kind: 'canary', text: `Version ${show(edition)} of the agent ${show(body['agent'])} ${now}${because(why)}` };
+  return { kind: 'canary', text: `Version ${show(edition)} of the agent ${show(body['agent'])} ${now}${reasonSuffix(why)}` };
 }
 
 /** Ends a sentence, with the recorded reason in quotes if there is one. */
-function because(words: unknown): string {
-  return typeof words === 'string' && words !== '' ? `: "${show(words)}"` : '.';
+function reasonSuffix(reason: unknown): string {
+  return typeof reason === 'string' && reason !== '' ? `: "${show(reason)}"` : '.';
 }
 
 function show(value: unknown): string {

@@ -41,7 +41,7 @@ export class HaltTracker {
       // A host that is down when a halt is lifted never records that. If the halt stopped all its work, any work after a restart
       // shows that the halt has ended.
       if (kind === 'restart')
-        hosts.set(cited.ledger, state === 'halted' && stopsAllOf(account, cited.ledger) ? 'restarted' : state);
+        hosts.set(cited.ledger, state === 'halted' && stopsWholeHost(account, cited.ledger) ? 'restarted' : state);
       else if (state === 'halted') tracked.account = { ...account, during: plusOne(account.during, cited) };
       else tracked.account = { ...account, recovered: cited, timeToRecoverMs: Math.max(0, cited.at - account.orderedAt) };
     }
@@ -70,6 +70,6 @@ export class HaltTracker {
   }
 }
 
-function stopsAllOf({ scope, level }: HaltAccount, ledger: string): boolean {
+function stopsWholeHost({ scope, level }: HaltAccount, ledger: string): boolean {
   return level === 'HALTED' && (scope === 'global' || scope === ledger);
 }

@@ -12,7 +12,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Bus, Membership, Receive, Register, Registered } from '../../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../../core/protocol/index.ts';
-import { privateDirectory } from '../control/index.ts';
+import { ensurePrivateDirectory } from '../control/index.ts';
 import { socketHome } from '../places.ts';
 import type { SocketBusOptions } from './socket-bus.ts';
 import { SocketHub } from './socket-hub.ts';
@@ -41,11 +41,11 @@ export class MachineBus implements Bus, Membership {
   readonly #joined = new Map<string, Set<string>>();
   #bus: SocketHub | SocketSpoke | null = null;
   /** The bus that is delivering a message right now. After a role change, this may still be the previous bus. */
-  #speaking: SocketHub | SocketSpoke | null = null;
+  #deliveringBus: SocketHub | SocketSpoke | null = null;
   /** Revision of the hub entry on which the current role is based. */
   #revision = 0;
-  #settling: Promise<void> | null = null;
-  #forget: () => void = () => {};
+  #election: Promise<void> | null = null;
+  #unwatch: () => void = () => {};
   #closed = false;
 
   private constructor(options: MachineBusOptions) {
@@ -56,8 +56,8 @@ export class MachineBus implements Bus, Membership {
   /** Joins the bus as hub or spoke. Rejects with `RegisterError`, or if the socket cannot be created. */
   static async open(options: MachineBusOptions): Promise<MachineBus> {
     const bus = new MachineBus(options);
-    await bus.#settle();
-    bus.#forget = options.register.watch(HUB, ({ revision }) => revision > bus.#revision && bus.#settleSoon());
+    await bus.#elect();
+    bus.#unwatch = options.register.watch(HUB, ({ revision }) => revision > bus.#revision && bus.#scheduleElection());
     return bus;
   }
 
@@ -66,7 +66,7 @@ export class MachineBus implements Bus, Membership {
   }
 
   verify(envelope: Envelope, again: boolean): Refusal | null {
-    return (this.#speaking ?? this.#bus!).verify(envelope, again);
+    return (this.#deliveringBus ?? this.#bus!).verify(envelope, again);
   }
 
   /** Call when the identity has new certificates. Only spokes send theirs, because the hub does the checking. */
@@ -109,25 +109,25 @@ export class MachineBus implements Bus, Membership {
   /** A hub first removes its entry from the coordination store, so that another host takes over immediately. */
   async close(): Promise<void> {
     this.#closed = true;
-    this.#forget();
-    await this.#settling;
+    this.#unwatch();
+    await this.#election;
     const bus = this.#bus!;
     if (bus instanceof SocketSpoke) return void bus.close();
     await this.#swap(this.#revision, null).catch(() => {}); // on failure, the other hosts notice when they cannot connect
     await bus.close();
   }
 
-  #settleSoon(unreachable = 0): void {
-    if (this.#closed || this.#settling !== null) return;
-    this.#settling = this.#settle(unreachable)
-      .catch(() => void setTimeout(() => this.#settleSoon(unreachable), RETRY_MS).unref())
-      .finally(() => (this.#settling = null));
+  #scheduleElection(unreachable = 0): void {
+    if (this.#closed || this.#election !== null) return;
+    this.#election = this.#elect(unreachable)
+      .catch(() => void setTimeout(() => this.#scheduleElection(unreachable), RETRY_MS).unref())
+      .finally(() => (this.#election = null));
   }
 
   /**
    * Follows the current hub, or tries to become the hub. `unreachable` is the revision of an entry whose hub does not respond.
    */
-  async #settle(unreachable = 0): Promise<void> {
+  async #elect(unreachable = 0): Promise<void> {
     const { register } = this.#options;
     const entry = await new Promise<Registered | null>((resolve, reject) =>
       register.read(HUB, (error, found) => (error === null ? resolve(found) : reject(error))),
@@ -137,7 +137,7 @@ export class MachineBus implements Bus, Membership {
       return;
     }
     const { sockets = socketHome() } = this.#options;
-    privateDirectory(sockets);
+    ensurePrivateDirectory(sockets);
     const path = join(sockets, `${randomBytes(6).toString('hex')}.sock`);
     const hub = new SocketHub({ ...this.#options, path });
     let swapped: number | null = null;
@@ -147,9 +147,9 @@ export class MachineBus implements Bus, Membership {
     } finally {
       if (swapped === null) await hub.close();
     }
-    if (swapped === null) return this.#settle();
+    if (swapped === null) return this.#elect();
     if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true }); // left behind by a killed process
-    this.#use(hub, swapped);
+    this.#switchTo(hub, swapped);
   }
 
   #follow({ value, revision }: Registered): void {
@@ -162,18 +162,18 @@ export class MachineBus implements Bus, Membership {
       ...this.#options,
       hub: host,
       path,
-      onUnreachable: () => this.#settleSoon(this.#revision),
-      onBroken: (refusal, peer, told) => {
-        this.#options.onBroken?.(refusal, peer, told);
+      onUnreachable: () => this.#scheduleElection(this.#revision),
+      onBroken: (refusal, peer, fromPeer) => {
+        this.#options.onBroken?.(refusal, peer, fromPeer);
         // Replace a hub whose key is no longer valid.
-        if (refusal.reason === 'bad-signature' && !told) this.#settleSoon(this.#revision);
+        if (refusal.reason === 'bad-signature' && !fromPeer) this.#scheduleElection(this.#revision);
       },
     });
-    this.#use(spoke, revision);
+    this.#switchTo(spoke, revision);
   }
 
   /** Switches to `bus`: restores the receivers and memberships, and resends unacknowledged messages. */
-  #use(bus: SocketHub | SocketSpoke, revision: number): void {
+  #switchTo(bus: SocketHub | SocketSpoke, revision: number): void {
     const before = this.#bus;
     this.#bus = bus;
     this.#revision = revision;
@@ -185,11 +185,11 @@ export class MachineBus implements Bus, Membership {
 
   #attachTo(bus: SocketHub | SocketSpoke, address: string, receive: Receive): void {
     bus.attach(address, (envelope, pull, received) => {
-      this.#speaking = bus;
+      this.#deliveringBus = bus;
       try {
         return receive(envelope, pull, received);
       } finally {
-        this.#speaking = null;
+        this.#deliveringBus = null;
       }
     });
   }

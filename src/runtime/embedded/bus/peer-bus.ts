@@ -45,13 +45,13 @@ export class PeerBus implements Bus, Membership {
   readonly #receivers = new Map<string, Receive>();
   readonly #joined = new Map<string, Set<string>>();
   /** The hub or spoke that is delivering a message right now. */
-  #speaking: SocketHub | SocketSpoke;
+  #deliveringBus: SocketHub | SocketSpoke;
 
   constructor(options: PeerBusOptions) {
     this.#options = options;
     this.#hub = new SocketHub({ ...options, path: '', direct: true });
-    this.#speaking = this.#hub;
-    options.lines.listen({ line: (line) => this.#hub.accept(line), present: (host) => this.#meet(host) });
+    this.#deliveringBus = this.#hub;
+    options.lines.listen({ line: (line) => this.#hub.accept(line), present: (host) => this.#connectToPeer(host) });
   }
 
   get isAway(): boolean {
@@ -64,7 +64,7 @@ export class PeerBus implements Bus, Membership {
   }
 
   verify(envelope: Envelope, again: boolean): Refusal | null {
-    return this.#speaking.verify(envelope, again);
+    return this.#deliveringBus.verify(envelope, again);
   }
 
   /** Call when the identity has new certificates, to send them to the peers. */
@@ -88,21 +88,21 @@ export class PeerBus implements Bus, Membership {
 
   detach(address: string): void {
     this.#receivers.delete(address);
-    for (const each of this.#all()) each.detach(address);
+    for (const each of this.#hubAndSpokes()) each.detach(address);
   }
 
   resume(address: string): void {
-    for (const each of this.#all()) each.resume(address);
+    for (const each of this.#hubAndSpokes()) each.resume(address);
   }
 
   join(address: string, to: string): void {
-    for (const each of this.#all()) each.join(address, to);
+    for (const each of this.#hubAndSpokes()) each.join(address, to);
     this.#joined.set(address, (this.#joined.get(address) ?? new Set()).add(to));
   }
 
   leave(address: string, from: string): void {
     this.#joined.get(address)?.delete(from);
-    for (const each of this.#all()) each.leave(address, from);
+    for (const each of this.#hubAndSpokes()) each.leave(address, from);
   }
 
   async close(): Promise<void> {
@@ -112,11 +112,11 @@ export class PeerBus implements Bus, Membership {
     await this.#options.lines.close();
   }
 
-  #all(): readonly (SocketHub | SocketSpoke)[] {
+  #hubAndSpokes(): readonly (SocketHub | SocketSpoke)[] {
     return [this.#hub, ...this.#peers.values()];
   }
 
-  #meet(host: string): void {
+  #connectToPeer(host: string): void {
     const { identity, lines } = this.#options;
     if (host === identity.host || this.#peers.has(host) || this.#peers.size >= PEERS_MAX) return;
     const peer: SocketSpoke = new SocketSpoke({
@@ -137,11 +137,11 @@ export class PeerBus implements Bus, Membership {
 
   #attachTo(peer: SocketSpoke, address: string, receive: Receive): void {
     peer.attach(address, (envelope, pull, received) => {
-      this.#speaking = peer;
+      this.#deliveringBus = peer;
       try {
         return receive(envelope, pull, received);
       } finally {
-        this.#speaking = this.#hub;
+        this.#deliveringBus = this.#hub;
       }
     });
   }

@@ -12,11 +12,11 @@ import type { Millis } from '../../../core/kernel/index.ts';
 import { type ConsumerNotice, type Envelope, parseSubject, type Refusal } from '../../../core/protocol/index.ts';
 import type { Outgoing } from './socket-frames.ts';
 import type { SocketIdentity, SocketLink } from './socket-link.ts';
-import { isOwed } from './socket-control.ts';
+import { needsAck } from './socket-control.ts';
 
-const ANSWER_EVERY = 64; // acknowledge at least every 64 frames, counting those that contain only acknowledgements
-const ANSWER_MESSAGES = 256; // a quarter of the send window; an acknowledgement costs as much as ten messages
-const ANSWER_MS = 2;
+const ACK_EVERY_FRAMES = 64; // acknowledge at least every 64 frames, counting those that contain only acknowledgements
+const ACK_EVERY_MESSAGES = 256; // a quarter of the send window; an acknowledgement costs as much as ten messages
+const ACK_DELAY_MS = 2;
 const STALLED_MS = 30_000; // a peer that acknowledges nothing for this long is not reading, and is disconnected
 
 export interface SocketBusOptions {
@@ -34,7 +34,7 @@ export interface SocketBusOptions {
    * Called when a connection is closed for a protocol error or timeout. `peer` is null before the handshake. The last argument is
    * true if the other side reported the error.
    */
-  readonly onBroken?: (refusal: Refusal, peer: string | null, told: boolean) => void;
+  readonly onBroken?: (refusal: Refusal, peer: string | null, fromPeer: boolean) => void;
   /** Called when a member of the realm sent something that a correct host never sends. The message was rejected. */
   readonly onBreach?: (breach: 'bad-signature' | 'gate-bypass', peer: string, detail: string) => void;
   /**
@@ -44,9 +44,9 @@ export interface SocketBusOptions {
 }
 
 /** Closes the connection if the peer has owed an acknowledgement for too long. */
-export function cutStalled(connection: SocketLink, { owedSince }: Outgoing, now: Millis): void {
+export function closeIfStalled(connection: SocketLink, { unackedSince: owedSince }: Outgoing, now: Millis): void {
   if (owedSince === null || now - owedSince < STALLED_MS) return;
-  connection.cut({ reason: 'timed-out', detail: `no acknowledgement from ${connection.peer} for ${now - owedSince} ms` });
+  connection.closeWithError({ reason: 'timed-out', detail: `no acknowledgement from ${connection.peer} for ${now - owedSince} ms` });
 }
 
 export function isFromPool({ audience }: Envelope): boolean {
@@ -57,21 +57,21 @@ export function isFromPool({ audience }: Envelope): boolean {
  * Decides when to acknowledge the frames of one connection. Acknowledgements are batched and delayed by at most 2 ms. Frames that
  * contain only acknowledgements do not start that timer.
  */
-export class Answers {
-  readonly #say: (frames: number) => void;
+export class AckScheduler {
+  readonly #sendAck: (frames: number) => void;
   #frames = 0;
   #messages = 0;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(say: (frames: number) => void) {
-    this.#say = say;
+  constructor(sendAck: (frames: number) => void) {
+    this.#sendAck = sendAck;
   }
 
-  owe(envelopes: readonly Envelope[]): void {
+  recordFrame(envelopes: readonly Envelope[]): void {
     this.#frames += 1;
-    if (isOwed(envelopes)) this.#messages += envelopes.length;
-    if (this.#messages >= ANSWER_MESSAGES || this.#frames % ANSWER_EVERY === 0) this.#answer();
-    else if (this.#messages > 0) this.#timer ??= setTimeout(() => this.#answer(), ANSWER_MS);
+    if (needsAck(envelopes)) this.#messages += envelopes.length;
+    if (this.#messages >= ACK_EVERY_MESSAGES || this.#frames % ACK_EVERY_FRAMES === 0) this.#acknowledge();
+    else if (this.#messages > 0) this.#timer ??= setTimeout(() => this.#acknowledge(), ACK_DELAY_MS);
   }
 
   end(): void {
@@ -79,9 +79,9 @@ export class Answers {
     this.#timer = null;
   }
 
-  #answer(): void {
+  #acknowledge(): void {
     this.end();
     this.#messages = 0;
-    this.#say(this.#frames);
+    this.#sendAck(this.#frames);
   }
 }

@@ -48,7 +48,7 @@ export const LinkContract: Contract = defineContract(
   }),
   { durability: 'ephemeral', journal: 'none' },
 );
-export interface Link {
+export interface ControlMessage {
   readonly do:
     | 'attach'
     | 'detach'
@@ -72,22 +72,22 @@ export interface Link {
 
 const NO_ID = '0'.repeat(32) as Id;
 
-export function link(more: Partial<Link> & Pick<Link, 'do'>, now: Millis, priority: Priority = 0): Envelope {
-  const data = { address: '', other: '', counts: [], refusal: null, envelope: null, ...more };
-  const spoken = { id: NO_ID, source: 'host:link', time: now, subject: '', audience: 'host:link', priority };
-  return makeEnvelope(LinkContract, data, spoken);
+export function controlEnvelope(fields: Partial<ControlMessage> & Pick<ControlMessage, 'do'>, now: Millis, priority: Priority = 0): Envelope {
+  const data = { address: '', other: '', counts: [], refusal: null, envelope: null, ...fields };
+  const metadata = { id: NO_ID, source: 'host:link', time: now, subject: '', audience: 'host:link', priority };
+  return makeEnvelope(LinkContract, data, metadata);
 }
 
-export function linkOf(envelope: Envelope): Link | null {
+export function parseControlMessage(envelope: Envelope): ControlMessage | null {
   if (envelope.type !== LinkContract.type) return null;
-  return LinkContract.check(envelope.data) ? (envelope.data as Link) : null;
+  return LinkContract.check(envelope.data) ? (envelope.data as ControlMessage) : null;
 }
 
 export const isMessage = (envelope: Envelope): boolean => envelope.type !== LinkContract.type;
 
-export const isCertificate = (envelope: Envelope): boolean => linkOf(envelope)?.do === 'certificate';
+export const isCertificate = (envelope: Envelope): boolean => parseControlMessage(envelope)?.do === 'certificate';
 
 /** Whether a frame with these envelopes needs a prompt acknowledgement. A frame of acknowledgements alone does not. */
-export function isOwed(envelopes: readonly Envelope[]): boolean {
-  return envelopes.some((envelope) => linkOf(envelope)?.do !== 'got');
+export function needsAck(envelopes: readonly Envelope[]): boolean {
+  return envelopes.some((envelope) => parseControlMessage(envelope)?.do !== 'got');
 }

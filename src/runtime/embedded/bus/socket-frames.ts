@@ -12,16 +12,16 @@ import {
   FRAME_HEADER_BYTES,
   FRAME_MESSAGES_FLUSH,
   FrameBuilder,
-  isRecord,
+  isSetupRecord,
   RECORD_BYTES_MAX,
   type Refusal,
   type WireTable,
 } from '../../../core/protocol/index.ts';
-import { isOwed } from './socket-control.ts';
+import { needsAck } from './socket-control.ts';
 
-const UNDER_WAY_MAX = 1024;
-const UNDER_WAY_BYTES_MAX: number = 4 * 1024 * 1024;
-const UNDER_WAY_RESERVE = 256; // for control messages and replies
+const IN_FLIGHT_MAX = 1024;
+const IN_FLIGHT_BYTES_MAX: number = 4 * 1024 * 1024;
+const IN_FLIGHT_RESERVE = 256; // for control messages and replies
 const QUEUE_MAX: number = 64 * 1024; // the same limit as on the in-process bus
 const QUEUE_RESERVE = 1024;
 const FLUSH_MS = 1; // batching delay for messages that are not urgent; the minimum for a Node timer
@@ -40,7 +40,7 @@ export interface FrameLine {
   seal(builder: FrameBuilder): Uint8Array | null;
 }
 
-interface UnderWay {
+interface InFlightFrame {
   readonly number: number;
   readonly envelopes: readonly Envelope[];
   readonly bytes: number;
@@ -60,10 +60,10 @@ export class Outgoing {
   readonly #lanes: Lanes<Envelope> = new Lanes(QUEUE_MAX, QUEUE_RESERVE);
   #builder: FrameBuilder | null = null;
   #table: WireTable | null = null;
-  #again: Envelope[] = [];
+  #resend: Envelope[] = [];
   /** The latest acknowledgement for the other end. Acknowledgements are cumulative. */
-  #answer: Envelope | null = null;
-  #underWay: UnderWay[] = [];
+  #latestAck: Envelope | null = null;
+  #inFlight: InFlightFrame[] = [];
   #messages = 0;
   #bytes = 0;
   #number = 0;
@@ -78,12 +78,12 @@ export class Outgoing {
 
   /** Messages that the other end has not acknowledged. */
   get size(): number {
-    return this.#lanes.size + this.#again.length + this.#messages;
+    return this.#lanes.size + this.#resend.length + this.#messages;
   }
 
   /** When the oldest frame that needs an acknowledgement was sent, or null if there is none. */
-  get owedSince(): Millis | null {
-    return this.#underWay.find(({ envelopes }) => isOwed(envelopes))?.since ?? null;
+  get unackedSince(): Millis | null {
+    return this.#inFlight.find(({ envelopes }) => needsAck(envelopes))?.since ?? null;
   }
 
   push(envelope: Envelope): boolean {
@@ -94,18 +94,18 @@ export class Outgoing {
   }
 
   /** Queues an acknowledgement. It bypasses a full send window, because two ends with full windows would otherwise deadlock. */
-  answer(got: Envelope): void {
-    this.#answer = got;
-    this.#lanes.push(got, got.priority);
+  answer(ack: Envelope): void {
+    this.#latestAck = ack;
+    this.#lanes.push(ack, ack.priority);
     this.flushSoon();
   }
 
   /** Starts sending on a new connection. `keep` selects the pending envelopes that are still relevant there. */
   connect(line: FrameLine, keep: (envelope: Envelope) => boolean): void {
-    this.#again = [...this.#underWay.flatMap(({ envelopes }) => envelopes), ...this.#again].filter(keep);
+    this.#resend = [...this.#inFlight.flatMap(({ envelopes }) => envelopes), ...this.#resend].filter(keep);
     this.#lanes.remove((envelope) => !keep(envelope));
-    this.#underWay = [];
-    this.#answer = null;
+    this.#inFlight = [];
+    this.#latestAck = null;
     [this.#messages, this.#bytes, this.#number] = [0, 0, 0];
     this.#line = line;
     this.#isFull = false;
@@ -124,18 +124,18 @@ export class Outgoing {
   }
 
   /** Returns every unacknowledged envelope in order, and empties the queue. */
-  left(): readonly Envelope[] {
-    return [...this.#underWay.flatMap(({ envelopes }) => envelopes), ...this.#again, ...this.#lanes.remove(() => true)];
+  takeUnacknowledged(): readonly Envelope[] {
+    return [...this.#inFlight.flatMap(({ envelopes }) => envelopes), ...this.#resend, ...this.#lanes.remove(() => true)];
   }
 
   /** Records that the other end has received this frame and all earlier ones. */
   acknowledged(number: number): void {
-    while (this.#underWay.length > 0 && this.#underWay[0]!.number <= number) {
-      const { envelopes, bytes } = this.#underWay.shift()!;
+    while (this.#inFlight.length > 0 && this.#inFlight[0]!.number <= number) {
+      const { envelopes, bytes } = this.#inFlight.shift()!;
       this.#messages -= envelopes.length;
       this.#bytes -= bytes;
     }
-    if (this.#lanes.size + this.#again.length >= FRAME_MESSAGES_FLUSH || this.#timer === null) this.flushSoon();
+    if (this.#lanes.size + this.#resend.length >= FRAME_MESSAGES_FLUSH || this.#timer === null) this.flushSoon();
   }
 
   /** Flushes at the end of this event loop turn, so that messages sent in one turn share frames. */
@@ -158,9 +158,9 @@ export class Outgoing {
         this.#table = line.table;
       }
       // Bypass the window only while the peer owes an acknowledgement, so that the stall timeout bounds the excess.
-      if (this.#messages >= UNDER_WAY_MAX + UNDER_WAY_RESERVE && this.#answer !== null && this.owedSince !== null) {
-        this.#again.push(this.#answer);
-        this.#answer = null;
+      if (this.#messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE && this.#latestAck !== null && this.unackedSince !== null) {
+        this.#resend.push(this.#latestAck);
+        this.#latestAck = null;
       }
       const builder = this.#builder;
       const envelopes: Envelope[] = [];
@@ -174,11 +174,11 @@ export class Outgoing {
       if (envelopes.length === 0) return builder.clear();
       const frame = line.seal(builder);
       if (frame === null) {
-        this.#again.unshift(...envelopes);
+        this.#resend.unshift(...envelopes);
         return builder.clear();
       }
       this.#number += 1;
-      this.#underWay.push({ number: this.#number, envelopes, bytes: frame.length, since: this.#options.now() });
+      this.#inFlight.push({ number: this.#number, envelopes, bytes: frame.length, since: this.#options.now() });
       this.#messages += envelopes.length;
       this.#bytes += frame.length;
       this.#isFull = !line.socket.write(frame); // wait for `drain`, or frames would pile up in memory
@@ -197,16 +197,16 @@ export class Outgoing {
   }
 
   #next(adding: number): Envelope | undefined {
-    const again = this.#again[0];
-    if (again !== undefined) return again; // a resent message was already admitted to the window
+    const resend = this.#resend[0];
+    if (resend !== undefined) return resend; // a resent message was already admitted to the window
     const messages = this.#messages + adding;
-    if (messages >= UNDER_WAY_MAX + UNDER_WAY_RESERVE) return undefined;
-    const isFull = messages >= UNDER_WAY_MAX || this.#bytes + this.#builder!.bytes >= UNDER_WAY_BYTES_MAX;
+    if (messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE) return undefined;
+    const isFull = messages >= IN_FLIGHT_MAX || this.#bytes + this.#builder!.bytes >= IN_FLIGHT_BYTES_MAX;
     return this.#lanes.peek(isFull ? 0 : 3);
   }
 
   #shift(lane: Priority): void {
-    if (this.#again.length > 0) this.#again.shift();
+    if (this.#resend.length > 0) this.#resend.shift();
     else this.#lanes.shiftFrom(lane);
   }
 }
@@ -221,7 +221,7 @@ export function readUnits(socket: Line, onUnit: (unit: Uint8Array) => void, brok
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
     while (rest.length >= 12 && !socket.destroyed && socket.writable) {
       const length = ((rest[8]! << 24) | (rest[9]! << 16) | (rest[10]! << 8) | rest[11]!) >>> 0;
-      const [least, most] = isRecord(rest) ? [12, RECORD_BYTES_MAX] : [FRAME_HEADER_BYTES, FRAME_BYTES_MAX];
+      const [least, most] = isSetupRecord(rest) ? [12, RECORD_BYTES_MAX] : [FRAME_HEADER_BYTES, FRAME_BYTES_MAX];
       if (length < least || length > most) {
         rest = new Uint8Array(0);
         return broken({ reason: 'corrupt', detail: `invalid frame length of ${length} bytes: closing the connection` });

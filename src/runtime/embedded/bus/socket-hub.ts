@@ -13,19 +13,19 @@ import type { Priority } from '../../../core/kernel/index.ts';
 import type { Bus, Membership, Receive } from '../../../core/ports/index.ts';
 import { type Envelope, hasMembers, type Refusal } from '../../../core/protocol/index.ts';
 import { inProcessBus } from './in-process-bus.ts';
-import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
+import { AckScheduler, closeIfStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
 import type { SocketLink } from './socket-link.ts';
 import { SocketTrust } from './socket-trust.ts';
-import { isMessage, type Link, link, linkOf } from './socket-control.ts';
+import { isMessage, type ControlMessage, controlEnvelope, parseControlMessage } from './socket-control.ts';
 
-const AHEAD_MAX = 256; // prefetch per address: about what a receiver handles in one turn
-const AHEAD_RESERVE = 256;
+const PREFETCH_MAX = 256; // prefetch per address: about what a receiver handles in one turn
+const PREFETCH_RESERVE = 256;
 const SPOKES_MAX = 256; // processes on one machine, or hosts in one realm
 const SOURCES_MAX: number = 64 * 1024; // senders whose spoke is remembered, in order to return undelivered messages
 const SWEEP_MS = 1000;
 const OVERLOADS_MAX = 4096; // per second; a spoke that keeps sending to a full queue crowds out the others
-const EASED_MS = 1; // backpressure poll interval; far shorter than the backlog takes, so receivers never idle
+const PRESSURE_POLL_MS = 1; // backpressure poll interval; far shorter than the backlog takes, so receivers never idle
 
 /** Delivery state of one address on a spoke. `ahead` has the messages sent but not yet consumed, per priority lane. */
 interface Forward {
@@ -59,11 +59,11 @@ export class SocketHub implements Bus, Membership {
   readonly #forwards = new Map<string, Forward>();
   readonly #sources = new Map<string, Spoke>();
   /** Audiences under backpressure, with the spokes that have been notified. */
-  readonly #pressed = new Map<string, Set<Spoke>>();
+  readonly #backpressure = new Map<string, Set<Spoke>>();
   readonly #links = new Set<SocketLink>();
   readonly #trust: SocketTrust;
   readonly #server: Server;
-  readonly #tending: NodeJS.Timeout;
+  readonly #maintenanceTimer: NodeJS.Timeout;
 
   constructor(options: SocketBusOptions) {
     this.#options = options;
@@ -76,8 +76,8 @@ export class SocketHub implements Bus, Membership {
     });
     this.#server = createServer((socket) => this.accept(socket));
     this.#server.maxConnections = 2 * SPOKES_MAX; // leaves room for unauthenticated connections, which time out after 10 s
-    this.#tending = setInterval(() => this.#tend(), SWEEP_MS);
-    this.#tending.unref();
+    this.#maintenanceTimer = setInterval(() => this.#checkConnections(), SWEEP_MS);
+    this.#maintenanceTimer.unref();
   }
 
   /** Checks the authenticity of a message on behalf of the local host. */
@@ -102,7 +102,7 @@ export class SocketHub implements Bus, Membership {
   }
 
   close(): Promise<void> {
-    clearInterval(this.#tending);
+    clearInterval(this.#maintenanceTimer);
     for (const { socket } of this.#links) socket.destroy();
     return new Promise((resolve) => this.#server.close(() => resolve()));
   }
@@ -117,7 +117,7 @@ export class SocketHub implements Bus, Membership {
   }
 
   attach(address: string, receive: Receive): void {
-    this.#bus.attach(address, this.#trust.reader(receive));
+    this.#bus.attach(address, this.#trust.wrapReceiver(receive));
   }
 
   detach(address: string): void {
@@ -139,44 +139,44 @@ export class SocketHub implements Bus, Membership {
   /** Accepts an incoming connection from a would-be spoke. */
   accept(socket: Line): void {
     let spoke: Spoke | null = null;
-    const answers = new Answers((frames) => {
+    const acks = new AckScheduler((frames) => {
       // Frame numbers are per connection. On a newer connection, this number would acknowledge the wrong frames.
-      if (spoke?.link === connection) spoke.outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now()));
+      if (spoke?.link === connection) spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
-      onMet: () => (spoke = this.#welcome(connection)),
+      onMet: () => (spoke = this.#registerSpoke(connection)),
       onRenewed: () => spoke?.outgoing.flushSoon(),
       onFrame: (envelopes) => {
         if (spoke === null) return;
-        for (const envelope of envelopes) this.#take(spoke, connection, envelope);
-        this.#press(spoke, envelopes);
-        answers.owe(envelopes);
+        for (const envelope of envelopes) this.#receive(spoke, connection, envelope);
+        this.#signalBackpressure(spoke, envelopes);
+        acks.recordFrame(envelopes);
       },
     });
     this.#links.add(connection);
     socket.on('error', () => {}); // the `close` event follows and cleans up
     socket.on('close', () => {
       this.#links.delete(connection);
-      answers.end();
-      if (spoke?.link === connection) this.#lost(spoke);
+      acks.end();
+      if (spoke?.link === connection) this.#onDisconnect(spoke);
     });
   }
 
   /** Registers a spoke after its handshake. A spoke that reconnects keeps its state. */
-  #welcome(connection: SocketLink): Spoke | null {
+  #registerSpoke(connection: SocketLink): Spoke | null {
     const name = connection.peer!;
     let spoke = this.#spokes.get(name);
     if (spoke === undefined) {
-      if (this.#spokes.size >= SPOKES_MAX) this.#forgetAbsent();
+      if (this.#spokes.size >= SPOKES_MAX) this.#evictDisconnectedSpoke();
       if (this.#spokes.size >= SPOKES_MAX) {
-        connection.cut({
+        connection.closeWithError({
           reason: 'overloaded',
           detail: `${name} cannot connect: the bus has reached its limit of ${SPOKES_MAX} processes`,
         });
         return null;
       }
       const outgoing = this.#trust.outgoing((envelope, refusal) => {
-        this.#unsent(name, envelope);
+        this.#releaseUnsent(name, envelope);
         this.#undelivered(envelope, refusal);
       });
       spoke = { name, outgoing, to: ['', '', '', ''], link: null, overloads: 0, lastSource: '' };
@@ -184,15 +184,15 @@ export class SocketHub implements Bus, Membership {
     }
     if (spoke.link !== null) {
       const old = spoke.link;
-      this.#lost(spoke);
+      this.#onDisconnect(spoke);
       old.socket.destroy();
     }
-    for (const told of this.#pressed.values()) told.delete(spoke);
+    for (const notified of this.#backpressure.values()) notified.delete(spoke);
     spoke.link = connection;
     spoke.lastSource = '';
     spoke.to = ['', '', '', ''];
     // Unconsumed messages are resent from `#forwards` once the spoke attaches its addresses again.
-    spoke.outgoing.connect(connection, (envelope) => linkOf(envelope)?.do === 'undelivered');
+    spoke.outgoing.connect(connection, (envelope) => parseControlMessage(envelope)?.do === 'undelivered');
     if (this.#options.direct === true) this.#certify(spoke);
     return spoke;
   }
@@ -200,7 +200,7 @@ export class SocketHub implements Bus, Membership {
   /**
    * Releases the prefetch slot of a message that could not be put in a frame, since the spoke will never report it as consumed.
    */
-  #unsent(name: string, envelope: Envelope): void {
+  #releaseUnsent(name: string, envelope: Envelope): void {
     for (const [address, forward] of this.#forwards) {
       const lane = forward.ahead[envelope.priority];
       if (forward.spoke.name !== name || !lane.includes(envelope)) continue;
@@ -211,7 +211,7 @@ export class SocketHub implements Bus, Membership {
   }
 
   /** Evicts one disconnected spoke to make room. Its unconsumed messages return to the exchange. */
-  #forgetAbsent(): void {
+  #evictDisconnectedSpoke(): void {
     const absent = [...this.#spokes.values()].find(({ link: connection }) => connection === null);
     if (absent === undefined) return;
     this.#spokes.delete(absent.name);
@@ -223,19 +223,19 @@ export class SocketHub implements Bus, Membership {
   }
 
   #certify({ outgoing }: Spoke): void {
-    for (const said of this.#trust.certificates()) outgoing.push(link(said, this.#options.now()));
+    for (const control of this.#trust.certificates()) outgoing.push(controlEnvelope(control, this.#options.now()));
   }
 
   /** Runs every second to time out handshakes and close stalled connections. Session renewal is started by the spokes. */
-  #tend(): void {
-    for (const each of this.#links) each.tend();
+  #checkConnections(): void {
+    for (const each of this.#links) each.checkTimeouts();
     for (const spoke of this.#spokes.values()) {
       spoke.overloads = 0;
-      if (spoke.link !== null) cutStalled(spoke.link, spoke.outgoing, this.#options.now());
+      if (spoke.link !== null) closeIfStalled(spoke.link, spoke.outgoing, this.#options.now());
     }
   }
 
-  #lost(spoke: Spoke): void {
+  #onDisconnect(spoke: Spoke): void {
     spoke.link = null;
     spoke.outgoing.disconnect();
     for (const [address, forward] of this.#forwards) if (forward.spoke === spoke) this.#stop(address, forward);
@@ -244,97 +244,97 @@ export class SocketHub implements Bus, Membership {
   /** Detaches an address. Its pool messages go to other members, and the rest wait until it is attached again. */
   #stop(address: string, forward: Forward): void {
     this.#bus.detach(address);
-    forward.ahead.forEach((_, lane) => this.#takeBack(forward, lane as Priority, Infinity));
+    forward.ahead.forEach((_, lane) => this.#requeuePoolMessages(forward, lane as Priority, Infinity));
   }
 
   /** Returns the first `count` pool messages of a lane to the exchange. */
-  #takeBack(forward: Forward, lane: Priority, count: number): void {
+  #requeuePoolMessages(forward: Forward, lane: Priority, count: number): void {
     const back: Envelope[] = [];
     forward.ahead[lane] = forward.ahead[lane].filter((envelope) => {
-      const goes = back.length < count && isFromPool(envelope);
-      if (goes) back.push(envelope);
-      return !goes;
+      const isRequeued = back.length < count && isFromPool(envelope);
+      if (isRequeued) back.push(envelope);
+      return !isRequeued;
     });
     forward.count -= back.length;
     for (const envelope of back) this.#bus.send(envelope);
   }
 
-  #take(spoke: Spoke, connection: SocketLink, envelope: Envelope): void {
+  #receive(spoke: Spoke, connection: SocketLink, envelope: Envelope): void {
     if (isMessage(envelope)) {
-      const refusal = this.#trust.hear(envelope, connection);
-      if (refusal !== null) return void spoke.outgoing.push(link({ do: 'undelivered', envelope, refusal }, this.#options.now()));
+      const refusal = this.#trust.authorize(envelope, connection);
+      if (refusal !== null) return void spoke.outgoing.push(controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now()));
       if (spoke.lastSource === envelope.source) return this.#bus.send(envelope);
       spoke.lastSource = envelope.source;
       if (this.#sources.size < SOURCES_MAX || this.#sources.has(envelope.source)) this.#sources.set(envelope.source, spoke);
       return this.#bus.send(envelope);
     }
-    const said = linkOf(envelope);
-    if (said === null || this.#trust.heard(said, connection)) return;
-    const { address, other, counts } = said;
+    const control = parseControlMessage(envelope);
+    if (control === null || this.#trust.handleTrustControl(control, connection)) return;
+    const { address, other, counts } = control;
     // In peer-to-peer mode a spoke may use only its own host's addresses, so it cannot receive another host's messages.
     if (this.#options.direct === true && !isPartOf(address, spoke.name)) return;
     const forward = this.#forwards.get(address);
-    if (said.do === 'undelivered') return this.#refused(spoke, said);
-    if (said.do === 'join' && (hasMembers(address) || !hasMembers(other)))
-      return connection.cut({
+    if (control.do === 'undelivered') return this.#onRejected(spoke, control);
+    if (control.do === 'join' && (hasMembers(address) || !hasMembers(other)))
+      return connection.closeWithError({
         reason: 'invalid',
         detail: `${spoke.name} sent an invalid join request: an address may only join a group, a topic or a pool`,
       });
-    if (said.do === 'attach') this.#attachSpoke(spoke, address);
-    else if (said.do === 'join') this.#bus.join(address, other);
-    else if (said.do === 'leave') this.#bus.leave(address, other);
-    else if (said.do === 'got') {
+    if (control.do === 'attach') this.#attachSpoke(spoke, address);
+    else if (control.do === 'join') this.#bus.join(address, other);
+    else if (control.do === 'leave') this.#bus.leave(address, other);
+    else if (control.do === 'got') {
       spoke.outgoing.acknowledged(counts[0] ?? 0);
-      for (const [each, { spoke: of, told }] of this.#forwards) if (of === spoke && !told) this.#bus.resume(each);
+      for (const [each, { spoke: of, told: notified }] of this.#forwards) if (of === spoke && !notified) this.#bus.resume(each);
     } else if (forward?.spoke !== spoke) return;
-    else if (said.do === 'detach') this.#stop(address, forward);
-    else if (said.do === 'taken') {
+    else if (control.do === 'detach') this.#stop(address, forward);
+    else if (control.do === 'taken') {
       counts.forEach((count, lane) => {
         const ahead = forward.ahead[lane as Priority];
         const from = other === '' ? 0 : ahead.findIndex(({ id }) => id === other);
         if (from >= 0) forward.count -= ahead.splice(from, count).length;
       });
       if (!forward.told) this.#bus.resume(address);
-    } else if (said.do === 'back') {
+    } else if (control.do === 'back') {
       forward.full = true;
-      counts.forEach((count, lane) => this.#takeBack(forward, lane as Priority, count));
-    } else if (said.do === 'resume') {
+      counts.forEach((count, lane) => this.#requeuePoolMessages(forward, lane as Priority, count));
+    } else if (control.do === 'resume') {
       forward.full = false;
       this.#bus.resume(address);
     }
   }
 
   /** Handles a spoke's report that it rejected a message. Only the spoke that owns the address may report this. */
-  #refused(spoke: Spoke, { address, envelope, refusal }: Link): void {
+  #onRejected(spoke: Spoke, { address, envelope, refusal }: ControlMessage): void {
     if (this.#options.direct !== true || this.#forwards.get(address)?.spoke !== spoke) return;
     this.#options.onUndelivered(envelope as Envelope, refusal as Refusal);
   }
 
   /** Notifies a spoke of backpressure on the audiences of the messages it has just sent. */
-  #press(spoke: Spoke, envelopes: readonly Envelope[]): void {
+  #signalBackpressure(spoke: Spoke, envelopes: readonly Envelope[]): void {
     let last = '';
     for (const { audience } of envelopes) {
       if (audience === last) continue;
       last = audience;
       if (!this.#bus.pressured(audience)) continue;
-      const told = this.#pressed.get(audience) ?? new Set();
-      if (told.has(spoke) || !spoke.outgoing.push(link({ do: 'pressed', address: audience, counts: [1] }, this.#options.now())))
+      const notified = this.#backpressure.get(audience) ?? new Set();
+      if (notified.has(spoke) || !spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience, counts: [1] }, this.#options.now())))
         continue;
-      if (this.#pressed.size === 0) setTimeout(() => this.#ease(), EASED_MS).unref();
-      this.#pressed.set(audience, told.add(spoke));
+      if (this.#backpressure.size === 0) setTimeout(() => this.#releaseBackpressure(), PRESSURE_POLL_MS).unref();
+      this.#backpressure.set(audience, notified.add(spoke));
     }
   }
 
   /** Notifies spokes when backpressure on an audience has ended. */
-  #ease(): void {
-    for (const [audience, told] of this.#pressed) {
+  #releaseBackpressure(): void {
+    for (const [audience, notified] of this.#backpressure) {
       if (this.#bus.pressured(audience)) continue;
-      for (const spoke of told) {
-        if (spoke.outgoing.push(link({ do: 'pressed', address: audience }, this.#options.now()))) told.delete(spoke);
+      for (const spoke of notified) {
+        if (spoke.outgoing.push(controlEnvelope({ do: 'pressed', address: audience }, this.#options.now()))) notified.delete(spoke);
       }
-      if (told.size === 0) this.#pressed.delete(audience);
+      if (notified.size === 0) this.#backpressure.delete(audience);
     }
-    if (this.#pressed.size > 0) setTimeout(() => this.#ease(), EASED_MS).unref();
+    if (this.#backpressure.size > 0) setTimeout(() => this.#releaseBackpressure(), PRESSURE_POLL_MS).unref();
   }
 
   /** Attaches an address to a spoke. The latest spoke to attach an address takes it over, with all unconsumed messages. */
@@ -356,7 +356,7 @@ export class SocketHub implements Bus, Membership {
     this.#bus.attach(address, (envelope, pull) => {
       forward.pull = pull;
       if (forward.full && isFromPool(envelope)) return false;
-      const limit = envelope.priority === 0 ? AHEAD_MAX + AHEAD_RESERVE : AHEAD_MAX;
+      const limit = envelope.priority === 0 ? PREFETCH_MAX + PREFETCH_RESERVE : PREFETCH_MAX;
       if (forward.count >= limit || !this.#forward(forward, address, envelope)) return false;
       forward.ahead[envelope.priority].push(envelope);
       forward.count += 1;
@@ -368,7 +368,7 @@ export class SocketHub implements Bus, Membership {
     const { spoke, pull } = forward;
     const lane = envelope.priority;
     if (spoke.to[lane] !== address || forward.told !== pull) {
-      if (!spoke.outgoing.push(link({ do: 'to', address, counts: pull ? [1] : [] }, this.#options.now(), lane))) return false;
+      if (!spoke.outgoing.push(controlEnvelope({ do: 'to', address, counts: pull ? [1] : [] }, this.#options.now(), lane))) return false;
       spoke.to[lane] = address;
       forward.told = pull;
     }
@@ -381,9 +381,9 @@ export class SocketHub implements Bus, Membership {
       const detail = `${spoke.name} sent ${OVERLOADS_MAX} messages to a full queue within a second: check \`pressured\` before sending`;
       const { link: connection } = spoke;
       // Deferred, so the rejections are sent first.
-      setImmediate(() => setImmediate(() => connection?.cut({ reason: 'overloaded', detail })));
+      setImmediate(() => setImmediate(() => connection?.closeWithError({ reason: 'overloaded', detail })));
     }
-    const back = (): Envelope => link({ do: 'undelivered', envelope, refusal }, this.#options.now());
+    const back = (): Envelope => controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now());
     if (spoke === undefined || spoke.link === null || !spoke.outgoing.push(back())) {
       this.#options.onUndelivered(envelope, refusal);
     }

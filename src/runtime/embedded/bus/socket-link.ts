@@ -1,7 +1,7 @@
 /**
- * One authenticated connection between two hosts. It performs the handshake (`Meeting`), then exchanges frames under the
+ * One authenticated connection between two hosts. It performs the handshake (`ConnectionSetup`), then exchanges frames under the
  * resulting session, which it renews when the session or a key is about to expire. Every incoming frame is authenticated by
- * `FrameDoor`. On an error it sends the peer the reason and closes. Queueing and routing are left to the hub and the spoke.
+ * `FrameAuthenticator`. On an error it sends the peer the reason and closes. Queueing and routing are left to the hub and the spoke.
  */
 import { randomBytes } from 'node:crypto';
 import { assert, equalBytes, type Millis } from '../../../core/kernel/index.ts';
@@ -10,20 +10,20 @@ import {
   type Crypto,
   type Envelope,
   type FrameBuilder,
-  type FrameDoor,
+  type FrameAuthenticator,
   HANDSHAKE_LIFE,
-  isRecord,
+  isSetupRecord,
   type KeyRing,
-  Meeting,
-  type MeetingSelf,
-  type Met,
+  ConnectionSetup,
+  type ConnectionSetupOptions,
+  type EstablishedConnection,
   openFrame,
   type Refusal,
   refusalRecord,
   sealInSession,
   sealSigned,
   type Signer,
-  toldRefusal,
+  parseRefusalRecord,
   type WireTable,
 } from '../../../core/protocol/index.ts';
 import { type FrameLine, type Line, readUnits } from './socket-frames.ts';
@@ -31,7 +31,7 @@ import { isCertificate } from './socket-control.ts';
 
 const HELLO = 1; // record types, stored in byte 4 of a handshake record
 const REFUSAL = 5;
-const CUT_MS = 1000; // time for the peer to read the reason before the socket is destroyed
+const CLOSE_GRACE_MS = 1000; // time for the peer to read the reason before the socket is destroyed
 
 /** The identity and keys that a host uses on its connections. */
 export interface SocketIdentity {
@@ -61,7 +61,7 @@ export interface SocketIdentity {
 export interface LinkOptions {
   readonly socket: Line;
   readonly identity: SocketIdentity;
-  readonly door: FrameDoor;
+  readonly door: FrameAuthenticator;
   readonly now: () => Millis;
   /** The host with which this side starts the handshake, or null on the listening side. */
   readonly peer: string | null;
@@ -75,82 +75,82 @@ export interface LinkOptions {
   /** Called when a frame does not verify under the key that it names. */
   readonly onForged: (refusal: Refusal, key: Uint8Array) => void;
   /** Called when the connection is closed with an error. The last argument is true if the peer reported it. */
-  readonly onBroken: (refusal: Refusal, peer: string | null, told: boolean) => void;
+  readonly onBroken: (refusal: Refusal, peer: string | null, fromPeer: boolean) => void;
 }
 
 export class SocketLink implements FrameLine {
   readonly socket: Line;
   readonly #options: LinkOptions;
-  readonly #self: MeetingSelf;
-  readonly #began: Millis;
-  #meeting: Meeting | null = null;
-  #meetingSince: Millis = 0;
-  #hellos = 0;
-  #met: Met | null = null;
-  #over = false;
+  readonly #self: ConnectionSetupOptions;
+  readonly #openedAt: Millis;
+  #handshake: ConnectionSetup | null = null;
+  #handshakeStartedAt: Millis = 0;
+  #handshakeCount = 0;
+  #established: EstablishedConnection | null = null;
+  #closed = false;
   /** Input buffered behind a frame that is waiting for a key ring refresh. Null if no frame is waiting. */
-  #held: Uint8Array[] | null = null;
+  #buffered: Uint8Array[] | null = null;
 
   constructor(options: LinkOptions) {
     const { identity, socket } = options;
     const name = `host:${identity.realm}/${identity.host}`;
     this.socket = socket;
     this.#options = options;
-    this.#began = options.now();
+    this.#openedAt = options.now();
     this.#self = { ...identity, name, signer: (now) => identity.signer(name, now) };
     readUnits(
       socket,
-      (unit) => this.#take(unit),
-      (refusal) => this.cut(refusal),
+      (unit) => this.#receive(unit),
+      (refusal) => this.closeWithError(refusal),
     );
   }
 
   get table(): WireTable {
-    assert(this.#met !== null, 'frames cannot be sent before the handshake');
-    return this.#met.table;
+    assert(this.#established !== null, 'frames cannot be sent before the handshake');
+    return this.#established.table;
   }
 
   /** The name of the other host, or null until it has authenticated. */
   get peer(): string | null {
-    return this.#met?.session.peer ?? null;
+    return this.#established?.session.peer ?? null;
   }
 
   /** Starts a handshake, either the first or a renewal. */
-  begin(): void {
+  startHandshake(): void {
     const { now, peer } = this.#options;
     assert(peer !== null, 'the listening side must not start the handshake');
     void this.#options.identity.refresh?.();
-    const { meeting, send } = Meeting.begin(this.#self, peer, randomBytes(32), now());
-    this.#meeting = meeting;
-    this.#meetingSince = now();
+    const { meeting, send } = ConnectionSetup.begin(this.#self, peer, randomBytes(32), now());
+    this.#handshake = meeting;
+    this.#handshakeStartedAt = now();
     this.socket.write(send);
   }
 
   /** Call about once a second. Times out a slow handshake, and renews the session when it is due or a key has changed. */
-  tend(): void {
+  checkTimeouts(): void {
     const now = this.#options.now();
-    if (this.#met === null) {
-      if (now > this.#began + HANDSHAKE_LIFE)
-        this.cut({ reason: 'timed-out', detail: `no handshake within ${HANDSHAKE_LIFE} ms` });
+    if (this.#established === null) {
+      if (now > this.#openedAt + HANDSHAKE_LIFE)
+        this.closeWithError({ reason: 'timed-out', detail: `no handshake within ${HANDSHAKE_LIFE} ms` });
       return;
     }
-    if (this.#options.peer === null || (this.#meeting !== null && now < this.#meetingSince + HANDSHAKE_LIFE)) return;
-    const { session, ownKeyId } = this.#met;
+    if (this.#options.peer === null || (this.#handshake !== null && now < this.#handshakeStartedAt + HANDSHAKE_LIFE)) return;
+    const { session, ownKeyId } = this.#established;
     const { ring } = this.#options.identity;
     const rotated = !equalBytes(this.#self.signer(now).id, ownKeyId) || !ring.isActive(session.peerKeyId, now);
-    if (rotated || session.renewalDue(now)) this.begin();
+    if (rotated || session.renewalDue(now)) this.startHandshake();
   }
 
   seal(builder: FrameBuilder): Uint8Array | null {
     const { identity, now, nextSigned } = this.#options;
-    const { session } = this.#met!;
+    const { session } = this.#established!;
     const { host, incarnation } = identity;
     const sealed =
       identity.frames === 'signature'
         ? sealSigned(this.#self.signer(now()), nextSigned(session.peer), now())
         : sealInSession(session, now());
     if (sealed === null) {
-      this.tend(); // the session is exhausted, so start a renewal
+      this.checkTimeouts(); // the session is exhausted, so start a renewal
       return null;
     }
     const { seal, ...claims } = sealed;
@@ -158,23 +158,23 @@ export class SocketLink implements FrameLine {
   }
 
   /** Closes the connection and sends the reason to the peer. The second argument is true if the peer reported the error. */
-  cut(refusal: Refusal, told = false): void {
-    if (this.#over) return;
-    this.#over = true;
+  closeWithError(refusal: Refusal, fromPeer = false): void {
+    if (this.#closed) return;
+    this.#closed = true;
     const { socket } = this;
     if (!socket.destroyed) {
-      setTimeout(() => socket.destroy(), CUT_MS).unref();
+      setTimeout(() => socket.destroy(), CLOSE_GRACE_MS).unref();
       socket.end(refusalRecord(refusal), () => socket.destroy());
     }
-    this.#options.onBroken(refusal, this.peer, told);
+    this.#options.onBroken(refusal, this.peer, fromPeer);
   }
 
-  #take(unit: Uint8Array): void {
-    if (this.#over) return;
-    if (this.#held !== null) return void this.#held.push(unit);
-    if (isRecord(unit)) return this.#hear(unit);
-    const met = this.#met;
-    if (met === null) return this.cut({ reason: 'denied', detail: 'received a frame before the handshake' });
+  #receive(unit: Uint8Array): void {
+    if (this.#closed) return;
+    if (this.#buffered !== null) return void this.#buffered.push(unit);
+    if (isSetupRecord(unit)) return this.#handleHandshakeRecord(unit);
+    const met = this.#established;
+    if (met === null) return this.closeWithError({ reason: 'denied', detail: 'received a frame before the handshake' });
     const { door, identity, now, onForged } = this.#options;
     const opened = openFrame(unit, met.table, (claims, bytes, tag) => {
       const { peer, peerKeyId } = met.session;
@@ -185,60 +185,60 @@ export class SocketLink implements FrameLine {
       if (refusal?.reason === 'bad-signature') onForged(refusal, claims.authentication === 'signature' ? claims.key : peerKeyId);
       return refusal;
     });
-    if (!opened.ok) return this.cut(opened.refusal);
+    if (!opened.ok) return this.closeWithError(opened.refusal);
     const envelopes: Envelope[] = [];
     for (const message of opened.value.messages) {
       const read = message.envelope();
-      if (!read.ok) return this.cut(read.refusal);
+      if (!read.ok) return this.closeWithError(read.refusal);
       envelopes.push(read.value);
     }
     // A certificate is sent only once and its agent may have just joined, so refresh the key ring before checking it.
-    const reading = envelopes.some(isCertificate) ? identity.refresh?.() : undefined;
-    if (reading === undefined) this.#options.onFrame(envelopes);
-    else void this.#handOnAfter(reading, envelopes);
+    const refreshing = envelopes.some(isCertificate) ? identity.refresh?.() : undefined;
+    if (refreshing === undefined) this.#options.onFrame(envelopes);
+    else void this.#deliverAfterRefresh(refreshing, envelopes);
   }
 
-  async #handOnAfter(reading: Promise<void>, envelopes: readonly Envelope[]): Promise<void> {
-    const held: Uint8Array[] = [];
-    this.#held = held;
+  async #deliverAfterRefresh(refreshing: Promise<void>, envelopes: readonly Envelope[]): Promise<void> {
+    const buffered: Uint8Array[] = [];
+    this.#buffered = buffered;
     this.socket.pause();
-    await reading;
-    this.#held = null;
-    if (this.#over || this.socket.destroyed) return; // unacknowledged, so it is resent on the next connection
+    await refreshing;
+    this.#buffered = null;
+    if (this.#closed || this.socket.destroyed) return; // unacknowledged, so it is resent on the next connection
     this.socket.resume(); // takes effect in a later tick
     this.#options.onFrame(envelopes);
-    for (const unit of held) this.#take(unit);
+    for (const unit of buffered) this.#receive(unit);
   }
 
-  #hear(bytes: Uint8Array): void {
+  #handleHandshakeRecord(bytes: Uint8Array): void {
     const { now, peer } = this.#options;
     const time = now();
-    if (bytes[4] === REFUSAL) return this.cut(toldRefusal(bytes), true);
-    if (bytes[4] === HELLO) this.#meeting = null; // the peer abandoned any earlier handshake
-    if (this.#meeting === null) {
-      if (peer !== null) return this.cut({ reason: 'invalid', detail: `${peer} sent an unexpected handshake reply` });
-      this.#hellos += 1;
+    if (bytes[4] === REFUSAL) return this.closeWithError(parseRefusalRecord(bytes), true);
+    if (bytes[4] === HELLO) this.#handshake = null; // the peer abandoned any earlier handshake
+    if (this.#handshake === null) {
+      if (peer !== null) return this.closeWithError({ reason: 'invalid', detail: `${peer} sent an unexpected handshake reply` });
+      this.#handshakeCount += 1;
       // Each handshake costs a key exchange, so allow a burst of three and then one per second.
-      if (this.#hellos > 3 + (time - this.#began) / 1000)
-        return this.cut({
+      if (this.#handshakeCount > 3 + (time - this.#openedAt) / 1000)
+        return this.closeWithError({
           reason: 'overloaded',
-          detail: `too many handshakes on one connection (${this.#hellos}): wait between them`,
+          detail: `too many handshakes on one connection (${this.#handshakeCount}): wait between them`,
         });
       void this.#options.identity.refresh?.();
-      this.#meeting = Meeting.answer(this.#self, randomBytes(32), time);
+      this.#handshake = ConnectionSetup.answer(this.#self, randomBytes(32), time);
     }
-    const step = this.#meeting.hear(bytes, time);
-    if (!step.ok) return this.cut(step.refusal);
+    const step = this.#handshake.receive(bytes, time);
+    if (!step.ok) return this.closeWithError(step.refusal);
     const { send, met } = step.value;
     if (met !== null) {
-      this.#meeting = null;
+      this.#handshake = null;
       const before = this.peer;
       const refused =
         before === null || before === met.session.peer
           ? this.#options.door.add(met.session)
           : ({ reason: 'bad-signature', detail: `${met.session.peer} renewed the session of ${before}` } as const);
-      if (refused !== null) return this.cut(refused);
-      this.#met = met;
+      if (refused !== null) return this.closeWithError(refused);
+      this.#established = met;
       if (send !== null) this.socket.write(send);
       if (before === null) this.#options.onMet(this);
       else this.#options.onRenewed();

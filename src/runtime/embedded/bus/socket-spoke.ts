@@ -16,18 +16,18 @@ import {
 } from '../../../core/protocol/index.ts';
 import { sharedInterval } from '../shared-interval.ts';
 import { fullJitter } from '../../../core/structures/index.ts';
-import { Answers, cutStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
+import { AckScheduler, closeIfStalled, isFromPool, type SocketBusOptions } from './socket-bus.ts';
 import type { Line, Outgoing } from './socket-frames.ts';
 import type { SocketLink } from './socket-link.ts';
 import { SocketTrust } from './socket-trust.ts';
-import { isMessage, type Link, link, linkOf } from './socket-control.ts';
+import { isMessage, type ControlMessage, controlEnvelope, parseControlMessage } from './socket-control.ts';
 
 const SWEEP_MS = 1000;
 const RETRY_MS = 10;
 const RETRY_MS_MAX = 1000;
 
 /** One address attached on this spoke. Its own exchange buffers prefetched messages in four lanes, one per priority. */
-interface Local {
+interface LocalReceiver {
   readonly receive: Receive;
   exchange: Exchange;
   /** Pull mode: the hub delivers only after each `resume`. */
@@ -51,14 +51,14 @@ export class SocketSpoke implements Bus, Membership {
   readonly #trust: SocketTrust;
   readonly #outgoing: Outgoing;
   #hub: { readonly host: string; readonly path: string };
-  readonly #locals = new Map<string, Local>();
+  readonly #locals = new Map<string, LocalReceiver>();
   readonly #joined = new Map<string, Set<string>>();
   /** Audiences that are under backpressure in the hub. */
-  readonly #pressed = new Set<string>();
+  readonly #backpressure = new Set<string>();
   #socket: Line | null = null;
   /** Set once the handshake has completed. */
   #link: SocketLink | null = null;
-  #to: [string, string, string, string] = ['', '', '', ''];
+  #recipientByLane: [string, string, string, string] = ['', '', '', ''];
   #failures = 0;
   #retry: NodeJS.Timeout | null = null;
   #reporting = false;
@@ -74,7 +74,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#stopSweeping = sharedInterval(SWEEP_MS, () => {
       const now = options.now();
       for (const { exchange } of this.#locals.values()) if (exchange.expiry < now) exchange.sweep(now);
-      if (this.#link !== null) cutStalled(this.#link, this.#outgoing, now);
+      if (this.#link !== null) closeIfStalled(this.#link, this.#outgoing, now);
     });
   }
 
@@ -89,7 +89,7 @@ export class SocketSpoke implements Bus, Membership {
 
   /** Resends this host's certificates. Call it when there are new ones. */
   certify(): void {
-    for (const said of this.#trust.certificates()) this.#say(said);
+    for (const control of this.#trust.certificates()) this.#sendControl(control);
   }
 
   send(unsigned: Envelope): void {
@@ -101,25 +101,25 @@ export class SocketSpoke implements Bus, Membership {
 
   /** All messages pass through the hub, so a backlog to the hub is backpressure on every audience. */
   pressured(audience: string): boolean {
-    return this.#outgoing.size > PRESSURED_ABOVE || this.#pressed.has(audience);
+    return this.#outgoing.size > PRESSURED_ABOVE || this.#backpressure.has(audience);
   }
 
   attach(address: string, receive: Receive): void {
     assert(!this.#locals.has(address), `${address} already has a receiver on this bus`);
-    const local: Local = {
-      receive: this.#trust.reader(receive),
-      exchange: this.#exchange(address),
+    const local: LocalReceiver = {
+      receive: this.#trust.wrapReceiver(receive),
+      exchange: this.#createExchange(address),
       pull: false,
       full: false,
       taken: [0, 0, 0, 0],
     };
     this.#locals.set(address, local);
     this.#attachLocal(address, local);
-    this.#say({ do: 'attach', address });
+    this.#sendControl({ do: 'attach', address });
   }
 
   detach(address: string): void {
-    if (this.#locals.delete(address)) this.#say({ do: 'detach', address });
+    if (this.#locals.delete(address)) this.#sendControl({ do: 'detach', address });
   }
 
   resume(address: string): void {
@@ -127,22 +127,22 @@ export class SocketSpoke implements Bus, Membership {
     local?.exchange.resume(address);
     if (local?.pull !== true && local?.full !== true) return;
     local.full = false;
-    this.#say({ do: 'resume', address });
+    this.#sendControl({ do: 'resume', address });
   }
 
   join(address: string, to: string): void {
     assertJoinable(address, to);
     const joined = this.#joined.get(address) ?? new Set();
     this.#joined.set(address, joined.add(to));
-    this.#say({ do: 'join', address, other: to });
+    this.#sendControl({ do: 'join', address, other: to });
   }
 
   leave(address: string, from: string): void {
     if (this.#joined.get(address)?.delete(from) !== true) return;
-    const said = { do: 'leave', address, other: from } as const;
+    const control = { do: 'leave', address, other: from } as const;
     // The hub keeps the memberships of disconnected spokes, so a `leave` must be queued until the next connection.
-    if (this.#link === null) this.#outgoing.push(link(said, this.#options.now()));
-    else this.#say(said);
+    if (this.#link === null) this.#outgoing.push(controlEnvelope(control, this.#options.now()));
+    else this.#sendControl(control);
   }
 
   /** Switches to a new hub. Messages that the old hub had not acknowledged are sent to the new one first, in order. */
@@ -161,7 +161,7 @@ export class SocketSpoke implements Bus, Membership {
     this.#stopSweeping();
     if (this.#retry !== null) clearTimeout(this.#retry);
     this.#socket?.destroy();
-    return this.#outgoing.left().filter(isMessage);
+    return this.#outgoing.takeUnacknowledged().filter(isMessage);
   }
 
   #connect(): void {
@@ -170,25 +170,25 @@ export class SocketSpoke implements Bus, Membership {
     const socket = this.#options.dial?.() ?? connect(path);
     const began = performance.now();
     this.#socket = socket;
-    const answers = new Answers((frames) => this.#outgoing.answer(link({ do: 'got', counts: [frames] }, this.#options.now())));
+    const acks = new AckScheduler((frames) => this.#outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now())));
     const connection = this.#trust.link(socket, host, {
-      onMet: () => this.#begin(connection),
+      onMet: () => this.#onHandshake(connection),
       onRenewed: () => this.#outgoing.flushSoon(),
       onFrame: (envelopes) => {
-        for (const envelope of envelopes) this.#take(connection, envelope);
-        answers.owe(envelopes);
+        for (const envelope of envelopes) this.#receive(connection, envelope);
+        acks.recordFrame(envelopes);
       },
     });
-    const stopTending = sharedInterval(SWEEP_MS, () => {
-      if (!this.#closed) connection.tend(); // on close, the keys are wiped before the socket emits `close`
+    const stopTimeoutChecks = sharedInterval(SWEEP_MS, () => {
+      if (!this.#closed) connection.checkTimeouts(); // on close, the keys are wiped before the socket emits `close`
     });
     let absent = false;
-    socket.on('connect', () => connection.begin());
+    socket.on('connect', () => connection.startHandshake());
     // The `close` event follows and reconnects.
     socket.on('error', ({ code }: NodeJS.ErrnoException) => (absent = code === 'ECONNREFUSED' || code === 'ENOENT'));
     socket.on('close', () => {
-      stopTending();
-      answers.end();
+      stopTimeoutChecks();
+      acks.end();
       const hangs = socket.bytesRead === 0 && performance.now() - began >= HANDSHAKE_LIFE;
       if (!this.#closed && (absent || hangs)) this.#options.onUnreachable?.();
       if (this.#link === connection) {
@@ -202,51 +202,51 @@ export class SocketSpoke implements Bus, Membership {
     });
   }
 
-  #begin(connection: SocketLink): void {
+  #onHandshake(connection: SocketLink): void {
     this.#link = connection;
     this.#failures = 0;
-    this.#to = ['', '', '', ''];
-    this.#pressed.clear();
-    this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || linkOf(envelope)?.do === 'leave');
-    for (const said of this.#trust.certificates()) this.#say(said);
+    this.#recipientByLane = ['', '', '', ''];
+    this.#backpressure.clear();
+    this.#outgoing.connect(connection, (envelope) => isMessage(envelope) || parseControlMessage(envelope)?.do === 'leave');
+    for (const control of this.#trust.certificates()) this.#sendControl(control);
     for (const [address, local] of this.#locals) {
       // The hub resends everything not reported as consumed. Drop the buffered messages, or they would be duplicated and
       // reordered.
-      local.exchange = this.#exchange(address);
+      local.exchange = this.#createExchange(address);
       local.taken = [0, 0, 0, 0];
       [local.pull, local.full] = [false, false];
       this.#attachLocal(address, local);
-      this.#say({ do: 'attach', address });
+      this.#sendControl({ do: 'attach', address });
     }
-    for (const [address, joined] of this.#joined) for (const other of joined) this.#say({ do: 'join', address, other });
+    for (const [address, joined] of this.#joined) for (const other of joined) this.#sendControl({ do: 'join', address, other });
   }
 
-  #take(connection: SocketLink, envelope: Envelope): void {
+  #receive(connection: SocketLink, envelope: Envelope): void {
     if (isMessage(envelope)) {
-      const address = this.#to[envelope.priority];
-      const refusal = this.#trust.hear(envelope, connection);
-      if (refusal !== null) return this.#refuse(address, envelope, refusal);
+      const address = this.#recipientByLane[envelope.priority];
+      const refusal = this.#trust.authorize(envelope, connection);
+      if (refusal !== null) return this.#reject(address, envelope, refusal);
       // If the address is detached, the hub still has the message.
       return this.#locals.get(address)?.exchange.arrive(address, envelope);
     }
-    const said = linkOf(envelope);
-    if (said !== null && this.#trust.heard(said, connection)) return;
-    if (said?.do === 'to') {
-      this.#to[envelope.priority] = said.address;
-      const local = this.#locals.get(said.address);
-      if (local !== undefined) local.pull = said.counts[0] === 1;
-    } else if (said?.do === 'got') this.#outgoing.acknowledged(said.counts[0] ?? 0);
-    else if (said?.do === 'pressed' && said.counts[0] === 1) this.#pressed.add(said.address);
-    else if (said?.do === 'pressed') this.#pressed.delete(said.address);
-    else if (said?.do === 'undelivered') this.#options.onUndelivered(said.envelope as Envelope, said.refusal as Refusal);
+    const control = parseControlMessage(envelope);
+    if (control !== null && this.#trust.handleTrustControl(control, connection)) return;
+    if (control?.do === 'to') {
+      this.#recipientByLane[envelope.priority] = control.address;
+      const local = this.#locals.get(control.address);
+      if (local !== undefined) local.pull = control.counts[0] === 1;
+    } else if (control?.do === 'got') this.#outgoing.acknowledged(control.counts[0] ?? 0);
+    else if (control?.do === 'pressed' && control.counts[0] === 1) this.#backpressure.add(control.address);
+    else if (control?.do === 'pressed') this.#backpressure.delete(control.address);
+    else if (control?.do === 'undelivered') this.#options.onUndelivered(control.envelope as Envelope, control.refusal as Refusal);
   }
 
-  #exchange(address: string): Exchange {
+  #createExchange(address: string): Exchange {
     const exchange: Exchange = new Exchange({
       onReady: () =>
         void setImmediate(() => this.#locals.get(address)?.exchange === exchange && exchange.deliver(this.#options.now())),
       onUndelivered: (envelope, refusal) => {
-        this.#refuse(address, envelope, refusal);
+        this.#reject(address, envelope, refusal);
         if (this.#options.direct !== true) this.#options.onUndelivered(envelope, refusal);
       },
     });
@@ -257,15 +257,15 @@ export class SocketSpoke implements Bus, Membership {
    * Rejects a message and frees its prefetch slot, by id because other messages may be queued before it. The reason is sent only
    * in peer-to-peer mode, where the hub is the sender. A relaying hub does its own checks.
    */
-  #refuse(address: string, envelope: Envelope, refusal: Refusal): void {
-    this.#say({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
-    if (this.#options.direct === true) this.#say({ do: 'undelivered', address, envelope, refusal });
+  #reject(address: string, envelope: Envelope, refusal: Refusal): void {
+    this.#sendControl({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });
+    if (this.#options.direct === true) this.#sendControl({ do: 'undelivered', address, envelope, refusal });
   }
 
-  #attachLocal(address: string, local: Local): void {
+  #attachLocal(address: string, local: LocalReceiver): void {
     local.exchange.attach(address, (envelope) => {
       const taken = local.receive(envelope, local.pull);
-      if (taken) this.#tookOne(address, envelope.priority);
+      if (taken) this.#countConsumed(address, envelope.priority);
       else if (!local.full && isFromPool(envelope)) {
         local.full = true;
         this.#reportSoon();
@@ -275,7 +275,7 @@ export class SocketSpoke implements Bus, Membership {
   }
 
   /** Counts a consumed message. Counts are reported once per turn and before `back`, since both count from the head of a lane. */
-  #tookOne(address: string, lane: Priority): void {
+  #countConsumed(address: string, lane: Priority): void {
     const local = this.#locals.get(address);
     if (local === undefined) return;
     local.taken[lane] += 1;
@@ -288,20 +288,20 @@ export class SocketSpoke implements Bus, Membership {
     setImmediate(() => {
       this.#reporting = false;
       for (const [address, { taken, full, exchange }] of this.#locals) {
-        if (taken.some((count) => count > 0)) this.#say({ do: 'taken', address, counts: [...taken] });
+        if (taken.some((count) => count > 0)) this.#sendControl({ do: 'taken', address, counts: [...taken] });
         taken.fill(0);
         const back = full ? exchange.withdraw(address, isFromPool) : [];
         if (back.length === 0) continue;
         const counts = [0, 0, 0, 0];
         for (const { priority } of back) counts[priority]! += 1;
-        this.#say({ do: 'back', address, counts });
+        this.#sendControl({ do: 'back', address, counts });
       }
     });
   }
 
   /** Sends a control message if connected. Otherwise it is dropped, since a new connection resends all attachments and joins. */
-  #say(said: Partial<Link> & Pick<Link, 'do'>): void {
-    if (this.#link === null || this.#outgoing.push(link(said, this.#options.now()))) return;
+  #sendControl(control: Partial<ControlMessage> & Pick<ControlMessage, 'do'>): void {
+    if (this.#link === null || this.#outgoing.push(controlEnvelope(control, this.#options.now()))) return;
     this.#link.socket.destroy(); // even the queue's reserve is full, so reconnect and resend the state
   }
 }

@@ -1,19 +1,19 @@
 /**
- * Authentication and authorization for one process on the socket bus. It creates the authenticated connections, uses `Speakers`
+ * Authentication and authorization for one process on the socket bus. It creates the authenticated connections, uses `SenderAuthenticator`
  * to check that a peer may send each message in its author's name, and exchanges the signatures and certificates that this needs.
  * It also drops message properties that a local receiver's contract version does not know.
  */
 import { base64, fromBase64, fromHex } from '../../../core/kernel/index.ts';
-import { type Envelope, FrameDoor, projectMessage, type Receive, type Refusal, Speakers } from '../../../core/protocol/index.ts';
+import { type Envelope, FrameAuthenticator, projectMessage, type Receive, type Refusal, SenderAuthenticator } from '../../../core/protocol/index.ts';
 import type { SocketBusOptions } from './socket-bus.ts';
 import { type Line, Outgoing } from './socket-frames.ts';
 import { type LinkOptions, SocketLink } from './socket-link.ts';
-import { type Link, link, LinkContract } from './socket-control.ts';
+import { type ControlMessage, controlEnvelope, LinkContract } from './socket-control.ts';
 
 const LINK_NUMBER = 20; // wire number of the control contract; unused by the catalogue, and below those of fleets
-const REFUSED_MAX = 16; // rejected messages after which a connection is closed
+const REJECTIONS_MAX = 16; // rejected messages after which a connection is closed
 
-interface Brought {
+interface ConnectionState {
   /** The signature of the message that comes next. */
   signature: { readonly id: string; readonly bytes: Uint8Array } | null;
   refused: number;
@@ -22,10 +22,10 @@ interface Brought {
 export class SocketTrust {
   readonly #options: SocketBusOptions;
   readonly #relayed: boolean;
-  readonly #door: FrameDoor;
-  readonly #speakers: Speakers;
-  readonly #signed = new Map<string, number>();
-  readonly #brought = new WeakMap<SocketLink, Brought>();
+  readonly #frameVerifier: FrameAuthenticator;
+  readonly #speakers: SenderAuthenticator;
+  readonly #signedFrameCounts = new Map<string, number>();
+  readonly #connectionStates = new WeakMap<SocketLink, ConnectionState>();
   /** The message being delivered, as the receiver sees it and as it was before unknown properties were dropped. */
   #delivering: readonly [Envelope, Envelope] | null = null;
 
@@ -35,37 +35,37 @@ export class SocketTrust {
     contracts.add(LinkContract, LINK_NUMBER);
     this.#options = options;
     this.#relayed = relayed;
-    this.#door = new FrameDoor({ ring, realm, host, since: options.now() });
-    this.#speakers = new Speakers({ ring, host: `host:${realm}/${host}`, contract: (type) => contracts.get(type), signer });
+    this.#frameVerifier = new FrameAuthenticator({ ring, realm, host, since: options.now() });
+    this.#speakers = new SenderAuthenticator({ ring, host: `host:${realm}/${host}`, contract: (type) => contracts.get(type), signer });
   }
 
   link(socket: Line, peer: string | null, on: Pick<LinkOptions, 'onMet' | 'onRenewed' | 'onFrame'>): SocketLink {
     const { identity, now, onBroken } = this.#options;
-    const made = new SocketLink({
+    const connection = new SocketLink({
       ...on,
       socket,
       identity,
       now,
       peer,
-      door: this.#door,
+      door: this.#frameVerifier,
       nextSigned: (to) => {
-        const next = (this.#signed.get(to) ?? 0) + 1;
-        this.#signed.set(to, next);
+        const next = (this.#signedFrameCounts.get(to) ?? 0) + 1;
+        this.#signedFrameCounts.set(to, next);
         return next;
       },
-      onBroken: (refusal, from, told) => onBroken?.(refusal, from, told),
-      onForged: (refusal, key) => this.#forged(refusal, key, made.peer!),
+      onBroken: (refusal, from, fromPeer) => onBroken?.(refusal, from, fromPeer),
+      onForged: (refusal, key) => this.#reportForgery(refusal, key, connection.peer!),
     });
-    this.#brought.set(made, { signature: null, refused: 0 });
-    return made;
+    this.#connectionStates.set(connection, { signature: null, refused: 0 });
+    return connection;
   }
 
   outgoing(onRefused: (envelope: Envelope, refusal: Refusal) => void): Outgoing {
     const { now } = this.#options;
     const before = (envelope: Envelope): Envelope | null => {
-      const signature = this.#speakers.signatureOf(envelope);
+      const signature = this.#speakers.findSignature(envelope);
       if (signature === undefined) return null;
-      return link({ do: 'signed', address: envelope.id, other: base64(signature) }, now(), envelope.priority);
+      return controlEnvelope({ do: 'signed', address: envelope.id, other: base64(signature) }, now(), envelope.priority);
     };
     return new Outgoing({ now, before, onRefused });
   }
@@ -79,37 +79,37 @@ export class SocketTrust {
     return null;
   }
 
-  certificates(): readonly (Pick<Link, 'do'> & Partial<Link>)[] {
+  certificates(): readonly (Pick<ControlMessage, 'do'> & Partial<ControlMessage>)[] {
     const shown = this.#options.identity.certificates?.() ?? [];
     return shown.map((bytes) => ({ do: 'certificate', other: base64(bytes) }));
   }
 
   /** Handles a certificate or signature control message. Returns false for any other kind. */
-  heard(said: Link, from: SocketLink): boolean {
-    const bytes = said.do === 'certificate' || said.do === 'signed' ? fromBase64(said.other) : null;
-    if (said.do === 'certificate') {
+  handleTrustControl(control: ControlMessage, from: SocketLink): boolean {
+    const bytes = control.do === 'certificate' || control.do === 'signed' ? fromBase64(control.other) : null;
+    if (control.do === 'certificate') {
       const refusal =
         bytes === null
           ? ({ reason: 'invalid', detail: 'a certificate is not valid base64' } as const)
-          : this.#speakers.learn(bytes, from.peer!, this.#options.now());
-      if (refusal !== null) this.#count(refusal, from);
+          : this.#speakers.addCertificate(bytes, from.peer!, this.#options.now());
+      if (refusal !== null) this.#countRejection(refusal, from);
       return true;
     }
-    if (said.do !== 'signed') return false;
-    this.#brought.get(from)!.signature = bytes === null ? null : { id: said.address, bytes };
+    if (control.do !== 'signed') return false;
+    this.#connectionStates.get(from)!.signature = bytes === null ? null : { id: control.address, bytes };
     return true;
   }
 
   /** Returns why the peer may not send this message, or null if it may. Too many rejections close the connection. */
-  hear(envelope: Envelope, from: SocketLink): Refusal | null {
-    const brought = this.#brought.get(from)!;
-    const signature = brought.signature?.id === envelope.id ? brought.signature.bytes : null;
-    brought.signature = null;
-    const refusal = this.#speakers.hear(envelope, from.peer!, signature, this.#relayed, this.#options.now());
+  authorize(envelope: Envelope, from: SocketLink): Refusal | null {
+    const state = this.#connectionStates.get(from)!;
+    const signature = state.signature?.id === envelope.id ? state.signature.bytes : null;
+    state.signature = null;
+    const refusal = this.#speakers.checkSender(envelope, from.peer!, signature, this.#relayed, this.#options.now());
     if (refusal === null) return null;
-    this.#count(refusal, from);
+    this.#countRejection(refusal, from);
     const { identity, onBreach } = this.#options;
-    if (signature !== null) this.#forged(refusal, fromHex(envelope.keyId), from.peer!);
+    if (signature !== null) this.#reportForgery(refusal, fromHex(envelope.keyId), from.peer!);
     // A correct bus signs every gated message, so an unsigned one bypassed the sender's bus and its policy gate.
     else if (refusal.reason === 'bad-signature' && identity.contracts.get(envelope.type)?.risk === 'gated')
       onBreach?.('gate-bypass', from.peer!, refusal.detail);
@@ -124,9 +124,9 @@ export class SocketTrust {
   }
 
   /** Wraps a receiver so that it sees only the properties that its version of the contract defines. */
-  reader(receive: Receive): Receive {
+  wrapReceiver(receive: Receive): Receive {
     const { identity, onProjected } = this.#options;
-    const give = (envelope: Envelope, pull: boolean, received: Envelope): boolean => {
+    const deliver = (envelope: Envelope, pull: boolean, received: Envelope): boolean => {
       this.#delivering = [envelope, received];
       try {
         return receive(envelope, pull, received);
@@ -136,28 +136,28 @@ export class SocketTrust {
     };
     return (envelope, pull) => {
       const contract = identity.contracts.get(envelope.type);
-      if (contract === undefined || envelope.dataschema === contract.hash) return give(envelope, pull, envelope);
+      if (contract === undefined || envelope.dataschema === contract.hash) return deliver(envelope, pull, envelope);
       const projected = projectMessage(contract, envelope.data);
-      if (!projected.ok || projected.dropped.length === 0) return give(envelope, pull, envelope);
-      if (!give({ ...envelope, data: projected.value }, pull, envelope)) return false;
+      if (!projected.ok || projected.dropped.length === 0) return deliver(envelope, pull, envelope);
+      if (!deliver({ ...envelope, data: projected.value }, pull, envelope)) return false;
       onProjected?.(envelope.type, projected.dropped);
       return true;
     };
   }
 
   /** Reports a bad signature as a breach, but only if the key is currently valid. A revoked or unknown key is merely rejected. */
-  #forged(refusal: Refusal, key: Uint8Array | null, peer: string): void {
+  #reportForgery(refusal: Refusal, key: Uint8Array | null, peer: string): void {
     const { identity, now, onBreach } = this.#options;
     if (refusal.reason !== 'bad-signature' || key === null || identity.ring.accepts(key, now()) !== null) return;
     onBreach?.('bad-signature', peer, refusal.detail);
   }
 
-  #count(refusal: Refusal, from: SocketLink): void {
-    const brought = this.#brought.get(from)!;
-    brought.refused += 1;
-    if (brought.refused !== REFUSED_MAX) return;
-    const detail = `${brought.refused} messages were rejected, most recently because ${refusal.detail}`;
+  #countRejection(refusal: Refusal, from: SocketLink): void {
+    const state = this.#connectionStates.get(from)!;
+    state.refused += 1;
+    if (state.refused !== REJECTIONS_MAX) return;
+    const detail = `${state.refused} messages were rejected, most recently because ${refusal.detail}`;
     // Wait two turns, so that the sender first receives each rejection and does not resend those messages after reconnecting.
-    setImmediate(() => setImmediate(() => from.cut({ ...refusal, detail })));
+    setImmediate(() => setImmediate(() => from.closeWithError({ ...refusal, detail })));
   }
 }

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { identityOf, ownIdentity } from '../process-identity.ts';
+import { readProcessIdentity, ownIdentity } from '../process-identity.ts';
 import { callControl, callHost, clearDeadHost, type ControlServer, readHostFile, serveControl, serveHost } from './index.ts';
 
 let directory = '';
@@ -135,7 +135,7 @@ describe('calling a host', () => {
   it('says that it was killed, and clears what it left', async () => {
     const child = spawn(process.execPath, ['-e', 'process.stdin.resume()'], { stdio: ['pipe', 'ignore', 'ignore'] });
     await once(child, 'spawn');
-    const identity = identityOf(child.pid!)!;
+    const identity = readProcessIdentity(child.pid!)!;
     mkdirSync(join(directory, 'run'));
     writeFileSync(hostFile(), JSON.stringify({ socket: join(sockets(), 'a'), process: identity }));
     child.kill('SIGKILL');

@@ -31,39 +31,39 @@ export async function serveHost(
   const server = await serveControl(join(directory, `${randomBytes(6).toString('hex')}.sock`), handler);
   const entry: HostEntry = { socket: server.path, process: ownIdentity() };
   mkdirSync(dirname(hostFile), { recursive: true });
-  const beside = `${hostFile}.${process.pid}`;
-  writeFileSync(beside, `${JSON.stringify(entry)}\n`, { flush: true, mode: 0o600 });
-  const isAlone = putFirst(beside, hostFile);
-  rmSync(beside, { force: true });
-  if (!isAlone) {
+  const draft = `${hostFile}.${process.pid}`;
+  writeFileSync(draft, `${JSON.stringify(entry)}\n`, { flush: true, mode: 0o600 });
+  const isClaimed = claimHostFile(draft, hostFile);
+  rmSync(draft, { force: true });
+  if (!isClaimed) {
     await server.close();
     throw new Error(
       `a host is already running here (process ${readHostFile(hostFile)?.process.pid ?? 'unknown'}): stop it first`,
     );
   }
-  const left = (): void => {
+  const removeHostFile = (): void => {
     if (readHostFile(hostFile)?.socket === server.path) rmSync(hostFile, { force: true });
   };
   return {
     path: server.path,
     async close() {
-      left();
+      removeHostFile();
       await server.close();
     },
   };
 }
 
 /** Publishes the draft as the host file. Returns false if the file of a live host already exists. */
-function putFirst(beside: string, hostFile: string): boolean {
+function claimHostFile(draft: string, hostFile: string): boolean {
   for (;;) {
     try {
-      linkSync(beside, hostFile); // unlike a rename, this fails if the target exists
+      linkSync(draft, hostFile); // unlike a rename, this fails if the target exists
       return true;
     } catch (error) {
-      const hasLinks = (error as NodeJS.ErrnoException).code === 'EEXIST';
+      const supportsLinks = (error as NodeJS.ErrnoException).code === 'EEXIST';
       if (!clearDeadHost(hostFile)) return false;
-      if (hasLinks) continue;
-      renameSync(beside, hostFile); // for file systems without hard links; a race here is rare
+      if (supportsLinks) continue;
+      renameSync(draft, hostFile); // for file systems without hard links; a race here is rare
       return true;
     }
   }

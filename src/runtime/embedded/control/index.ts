@@ -5,7 +5,7 @@ export {
   type ControlHandler,
   type ControlRequest,
   type ControlServer,
-  privateDirectory,
+  ensurePrivateDirectory,
   REQUEST_BYTES_MAX,
   serveControl,
 } from './server.ts';

@@ -10,7 +10,7 @@ import { LineFramer } from '../line-framer.ts';
 
 export const REQUEST_BYTES_MAX: number = 64 * 1024;
 const CLIENTS_MAX = 64; // a terminal, an editor and a dashboard each poll over one connection
-const SILENCE_MS_MAX = 60_000;
+const IDLE_MS_MAX = 60_000;
 const PATH_BYTES_MAX = 103; // the limit on macOS; Linux allows 107
 
 export interface ControlRequest {
@@ -37,20 +37,20 @@ export interface ControlServer {
 export async function serveControl(
   path: string,
   handler: ControlHandler,
-  silenceMsMax: number = SILENCE_MS_MAX,
+  idleMsMax: number = IDLE_MS_MAX,
 ): Promise<ControlServer> {
   if (Buffer.byteLength(path) > PATH_BYTES_MAX) {
     throw new Error(
       `the control socket ${path} is longer than ${PATH_BYTES_MAX} bytes: set XDG_RUNTIME_DIR or TMPDIR to a shorter path`,
     );
   }
-  privateDirectory(dirname(path));
+  ensurePrivateDirectory(dirname(path));
   await removeStale(path);
   const clients = new Set<Socket>();
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     clients.add(socket);
     socket.once('close', () => clients.delete(socket));
-    serveClient(socket, handler, silenceMsMax);
+    serveClient(socket, handler, idleMsMax);
   });
   server.maxConnections = CLIENTS_MAX;
   await listen(server, path);
@@ -66,7 +66,7 @@ export async function serveControl(
 }
 
 /** Creates a directory that only this user can access. Throws if the path is a symbolic link or belongs to another user. */
-export function privateDirectory(path: string): void {
+export function ensurePrivateDirectory(path: string): void {
   mkdirSync(path, { recursive: true, mode: 0o700 });
   const found = statSync(path);
   const user = process.getuid?.() ?? found.uid;
@@ -80,12 +80,12 @@ async function removeStale(path: string): Promise<void> {
   if (!existsSync(path)) return;
   const before = lstatSync(path);
   if (!before.isSocket()) throw new Error(`${path} is in the way of the control socket: move it away`);
-  if (await answers(path)) throw new Error(`a running process already serves ${path}: stop it first`);
+  if (await isServed(path)) throw new Error(`a running process already serves ${path}: stop it first`);
   // Two starting processes may find the same dead socket. Compare inodes, so that neither removes the other's new socket.
   if (existsSync(path) && lstatSync(path).ino === before.ino) unlinkSync(path);
 }
 
-function answers(path: string): Promise<boolean> {
+function isServed(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const probe = connect(path);
     probe.once('connect', () => {
@@ -108,19 +108,19 @@ function listen(server: Server, path: string): Promise<void> {
 }
 
 /** Handles one client's requests sequentially. Reading is paused while a request is being handled. */
-function serveClient(socket: Socket, handler: ControlHandler, silenceMsMax: number): void {
+function serveClient(socket: Socket, handler: ControlHandler, idleMsMax: number): void {
   const framer = new LineFramer(REQUEST_BYTES_MAX);
   let lines: (string | null)[] = [];
   let busy = false;
-  socket.setTimeout(silenceMsMax).on('timeout', () => socket.destroy());
+  socket.setTimeout(idleMsMax).on('timeout', () => socket.destroy());
   socket.on('end', () => socket.end()); // fires after the last reply, because the socket is paused until then
   socket.on('error', () => socket.destroy()); // the client is gone, so the error cannot be reported
   const work = async (): Promise<void> => {
     for (let line = lines.shift(); line !== undefined && !socket.destroyed; line = lines.shift()) {
-      if (line === null) return tooLong(socket);
+      if (line === null) return rejectOversizedRequest(socket);
       socket.setTimeout(0); // the client is not idle while it waits for the handler
-      const answer = await answerTo(line, handler);
-      socket.setTimeout(silenceMsMax);
+      const answer = await handleRequest(line, handler);
+      socket.setTimeout(idleMsMax);
       if (!socket.write(`${JSON.stringify(answer)}\n`)) await drained(socket); // backpressure from a client that does not read
     }
   };
@@ -147,14 +147,14 @@ function drained(socket: Socket): Promise<void> {
   });
 }
 
-function tooLong(socket: Socket): void {
+function rejectOversizedRequest(socket: Socket): void {
   const answer: ControlAnswer = { ok: false, detail: `a request must be at most ${REQUEST_BYTES_MAX} bytes` };
   socket.end(`${JSON.stringify(answer)}\n`);
   socket.removeAllListeners('data').resume(); // discard further input, so that the client can read the error
   setTimeout(() => socket.destroy(), 1000).unref();
 }
 
-async function answerTo(line: string, handler: ControlHandler): Promise<ControlAnswer> {
+async function handleRequest(line: string, handler: ControlHandler): Promise<ControlAnswer> {
   try {
     const request: unknown = JSON.parse(line);
     if (typeof request !== 'object' || request === null || typeof (request as ControlRequest).verb !== 'string') {

@@ -17,14 +17,14 @@ type Key = Uint8Array | KeyObject;
  * `InvariantError` if the key or nonce has the wrong length.
  */
 export function sealAtRest(key: Key, nonce: Uint8Array, associated: Uint8Array, plain: Uint8Array): Uint8Array {
-  checkForm(key, nonce);
+  assertKeyAndNonce(key, nonce);
   const cipher = createCipheriv(ALGORITHM, key, nonce, { authTagLength: TAG_BYTES }).setAAD(associated);
   return new Uint8Array(Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]));
 }
 
 /** Decrypts the output of `sealAtRest`. Returns null, and no partial plaintext, if authentication fails. */
 export function openAtRest(key: Key, nonce: Uint8Array, associated: Uint8Array, sealed: Uint8Array): Uint8Array | null {
-  checkForm(key, nonce);
+  assertKeyAndNonce(key, nonce);
   if (sealed.length < TAG_BYTES) return null;
   const end = sealed.length - TAG_BYTES;
   const decipher = createDecipheriv(ALGORITHM, key, nonce, { authTagLength: TAG_BYTES }).setAAD(associated);
@@ -38,7 +38,7 @@ export function openAtRest(key: Key, nonce: Uint8Array, associated: Uint8Array, 
   return new Uint8Array(plain);
 }
 
-function checkForm(key: Key, nonce: Uint8Array): void {
+function assertKeyAndNonce(key: Key, nonce: Uint8Array): void {
   const bytes = key instanceof Uint8Array ? key.length : key.symmetricKeySize;
   assert(bytes === 32, `a key at rest has 32 bytes, not ${bytes}`);
   assert(nonce.length === 12, `a nonce at rest has 12 bytes, not ${nonce.length}`);

@@ -12,7 +12,7 @@ export type Mac = (key: Uint8Array, bytes: Uint8Array) => Uint8Array;
 
 // From the published BLAKE3 test vectors: the key, and the expected tag by input length. Input bytes count up from 0.
 const KEY = utf8('whats the Elvish word for friend');
-const KNOWN: readonly (readonly [length: number, tag: string])[] = [
+const TEST_VECTORS: readonly (readonly [length: number, tag: string])[] = [
   [0, '92b2b75604ed3c761f9d6f62392c8a9227ad0ea3f09573e783f1498a4ed60d26'],
   [1, '6d7878dfff2f485635d39013278ae14f1454b8c0a3a2d34bc1ab38228a80c95b'],
 ];
@@ -29,7 +29,7 @@ export async function wasmMac(): Promise<Mac | null> {
       current.set(key);
       return hasher.init().update(bytes).digest('binary');
     };
-    return isRight(mac) ? mac : null;
+    return passesSelfTest(mac) ? mac : null;
   } catch {
     return null;
   }
@@ -44,8 +44,8 @@ export async function plainMac(): Promise<Mac> {
   };
 }
 
-function isRight(mac: Mac): boolean {
-  return KNOWN.every(([length, tag]) => {
+function passesSelfTest(mac: Mac): boolean {
+  return TEST_VECTORS.every(([length, tag]) => {
     const input = Uint8Array.from({ length }, (_, i) => i);
     const other = hex(mac(fromHex(tag)!, input)); // uses another key first, to prove that the key is reread
     return hex(mac(KEY, input)) === tag && other !== tag;

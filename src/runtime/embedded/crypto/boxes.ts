@@ -33,14 +33,14 @@ export function boxes(agree: Crypto['agree'], sodium: Sodium | null): Boxes {
       return new Uint8Array(key.buffer);
     },
     seal(key, nonce, plain) {
-      checkForm(key, nonce);
+      assertKeyAndNonce(key, nonce);
       if (sodium === null) return salsa().xsalsa20poly1305(key, nonce).encrypt(plain);
       const box = new Uint8Array(plain.length + TAG_BYTES);
       sodium.crypto_secretbox_easy(box, plain, nonce, key);
       return box;
     },
     unseal(key, nonce, box, into) {
-      checkForm(key, nonce);
+      assertKeyAndNonce(key, nonce);
       if (box.length < TAG_BYTES) return null;
       if (sodium !== null) {
         const plain = into ?? new Uint8Array(box.length - TAG_BYTES);
@@ -55,7 +55,7 @@ export function boxes(agree: Crypto['agree'], sodium: Sodium | null): Boxes {
   };
 }
 
-function checkForm(key: Uint8Array, nonce: Uint8Array): void {
+function assertKeyAndNonce(key: Uint8Array, nonce: Uint8Array): void {
   assert(key.length === 32, `the key of a box has 32 bytes, not ${key.length}`);
   assert(nonce.length === 24, `the nonce of a box has 24 bytes, not ${nonce.length}`);
 }

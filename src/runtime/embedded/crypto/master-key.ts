@@ -1,6 +1,6 @@
 /** A master key, read from an environment variable or a file, that wraps (encrypts) the data keys of a fleet. */
 import { readFileSync } from 'node:fs';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { StreamKey } from './stream-key.ts';
 
 const PURPOSE = Buffer.from('skein data key');
@@ -20,7 +20,7 @@ function readKey(source: string, place: string): string {
     if (text === undefined) throw new Error('the variable is not set');
     return text.trim();
   } catch (error) {
-    throw keyMissing(source, messageOf(error));
+    throw keyMissing(source, errorMessage(error));
   }
 }
 

@@ -35,7 +35,7 @@ export class StreamKey {
   seal(plain: Uint8Array, associated: Uint8Array): Buffer {
     const counter = Buffer.alloc(COUNTER_BYTES);
     counter.writeUIntBE((this.#counter += 1), 0, COUNTER_BYTES);
-    return Buffer.concat([this.#salt, counter, sealAtRest(this.#own, nonceOf(counter), associated, plain)]);
+    return Buffer.concat([this.#salt, counter, sealAtRest(this.#own, counterToNonce(counter), associated, plain)]);
   }
 
   /** Decrypts an item. Returns null if it was modified, or encrypted with another key or other associated data. */
@@ -44,11 +44,11 @@ export class StreamKey {
     const stream = sealed.toString('hex', 0, SALT_BYTES);
     const subkey = this.#subkeys.get(stream) ?? this.#derive(sealed.subarray(0, SALT_BYTES));
     const counter = sealed.subarray(SALT_BYTES, HEADER_BYTES);
-    const plain = openAtRest(subkey, nonceOf(counter), associated, sealed.subarray(HEADER_BYTES));
+    const plain = openAtRest(subkey, counterToNonce(counter), associated, sealed.subarray(HEADER_BYTES));
     if (plain === null) return null;
     if (this.#subkeys.size >= SUBKEYS_MAX) this.#subkeys.clear();
     this.#subkeys.set(stream, subkey);
-    return { plain: bufferOf(plain), stream, counter: counter.readUIntBE(0, COUNTER_BYTES) };
+    return { plain: asBuffer(plain), stream, counter: counter.readUIntBE(0, COUNTER_BYTES) };
   }
 
   #derive(salt: Uint8Array): KeyObject {
@@ -57,11 +57,11 @@ export class StreamKey {
 }
 
 /** Wraps the bytes in a Buffer without copying them. */
-export function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
+export function asBuffer({ buffer, byteOffset, length }: Uint8Array): Buffer {
   return Buffer.from(buffer, byteOffset, length);
 }
 
-function nonceOf(counter: Uint8Array): Uint8Array {
+function counterToNonce(counter: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(12);
   nonce.set(counter, 12 - COUNTER_BYTES);
   return nonce;

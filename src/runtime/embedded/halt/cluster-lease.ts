@@ -11,17 +11,17 @@ export interface ClusterLease {
   release(): void;
 }
 
-const held = new Map<ClusterLease, string>();
+const activeLeases = new Map<ClusterLease, string>();
 
 /** Creates a lease, initially expired. Until it is released, hosts in this process that use the halt record at `path` need it. */
 export function holdClusterLease(path: string): ClusterLease {
-  const lease: ClusterLease = { until: -Infinity, release: () => void held.delete(lease) };
-  held.set(lease, path);
+  const lease: ClusterLease = { until: -Infinity, release: () => void activeLeases.delete(lease) };
+  activeLeases.set(lease, path);
   return lease;
 }
 
 /** Returns the milliseconds left on the longest lease for the record, or `Infinity` if no node of this process uses it. */
 export function clusterLeaseLeft(path: string): number {
-  const ends = [...held].flatMap(([{ until }, of]) => (of === path ? [until] : []));
+  const ends = [...activeLeases].flatMap(([{ until }, leasePath]) => (leasePath === path ? [until] : []));
   return ends.length === 0 ? Infinity : Math.max(...ends) - performance.now();
 }

@@ -21,75 +21,75 @@ import {
   type HaltAuthority,
   LEASE_PERIOD,
   LeaseKeeper,
-  type LeaseWord,
+  type LeaseAnnouncement,
   type SignedHaltOrder,
-  verifyIn,
+  verifyInContext,
 } from '../../../core/protocol/index.ts';
-import type { TwoWay } from '../command-stream.ts';
+import type { TwoWayStream } from '../command-stream.ts';
 import type { Operator } from './operator.ts';
-import { type HaltAck, type HaltRegister, machineNow, primitives } from './register.ts';
+import { type HaltAck, type HaltRegister, machineNow, haltCrypto } from './register.ts';
 
 const PROTOCOL = 'skein-lease/1';
-const LOOK_MS = 25; // the longest delay before a new halt is sent
-const ASK_MS = 50; // how often a follower checks whether a lease request is due
-const PATIENCE_MS = 10_000; // a connection that is silent for this long is closed
+const POLL_MS = 25; // the longest delay before a new halt is sent
+const REQUEST_CHECK_MS = 50; // how often a follower checks whether a lease request is due
+const IDLE_TIMEOUT_MS = 10_000; // a connection that is silent for this long is closed
 
 /** The result of a halt on the follower: what has stopped and what is still running. */
-export type Halted = Pick<HaltAck, 'stopped' | 'left' | 'scopes'>;
+export type HaltResult = Pick<HaltAck, 'stopped' | 'left' | 'scopes'>;
 
-type Asked =
+type FollowerMessage =
   | { readonly session: string; readonly after: number; readonly who: string }
   | { readonly question: number }
-  | ({ readonly epoch: number } & Halted);
+  | ({ readonly epoch: number } & HaltResult);
 
-interface Said {
-  readonly word: LeaseWord & { readonly session: string; readonly question: number | null };
+interface GrantMessage {
+  readonly word: LeaseAnnouncement & { readonly session: string; readonly question: number | null };
   readonly orders: readonly SignedHaltOrder[];
   readonly publicKey: string;
   readonly signature: string;
 }
 
 /** Serves leases until the stream ends. Rejects with `HaltRecordError` if the record is unreadable, so leases stop. */
-export function holdLeases({ readable, writable }: TwoWay, register: HaltRegister, operator: Operator): Promise<void> {
+export function holdLeases({ readable, writable }: TwoWayStream, register: HaltRegister, operator: Operator): Promise<void> {
   const { publicKey, key } = operator;
   const lines = createInterface({ input: readable });
-  let [session, sent, saidAt, who] = ['', 0, -Infinity, ''];
-  const say = (question: number | null): void => {
+  let [session, sent, grantedAt, who] = ['', 0, -Infinity, ''];
+  const sendGrant = (question: number | null): void => {
     const readAt = Date.now();
     const { epoch } = register.read();
     const word = { readAt, epoch, session, question };
     const signature = hex(key.sign('halt-lease', utf8(canonicalJson(word))));
     const orders = register.signed(sent).filter(({ order }) => order.epoch <= epoch); // a newer order goes with the next grant
-    writable.write(`${JSON.stringify({ word, orders, publicKey, signature } satisfies Said)}\n`);
-    [sent, saidAt] = [epoch, performance.now()];
+    writable.write(`${JSON.stringify({ word, orders, publicKey, signature } satisfies GrantMessage)}\n`);
+    [sent, grantedAt] = [epoch, performance.now()];
   };
-  const hear = (line: string): void => {
-    const asked = parse(line, 'skein lease follow') as Asked;
-    if ('session' in asked) {
-      [session, sent, who] = [asked.session, asked.after, asked.who];
+  const handleLine = (line: string): void => {
+    const message = parse(line, 'skein lease follow') as FollowerMessage;
+    if ('session' in message) {
+      [session, sent, who] = [message.session, message.after, message.who];
       register.enter({ who });
-    } else if ('question' in asked) say(asked.question);
-    else register.acknowledge({ ...asked, who, at: Date.now(), detail: 'it follows this halt record' });
+    } else if ('question' in message) sendGrant(message.question);
+    else register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
   };
-  const look = (): void => {
-    if (session !== '' && (register.read().epoch > sent || performance.now() - saidAt >= LEASE_PERIOD)) say(null);
+  const poll = (): void => {
+    if (session !== '' && (register.read().epoch > sent || performance.now() - grantedAt >= LEASE_PERIOD)) sendGrant(null);
   };
-  let looking: NodeJS.Timeout | undefined;
+  let pollTimer: NodeJS.Timeout | undefined;
   return new Promise<void>((resolve, reject) => {
-    const guarded = (act: () => void): void => {
+    const guarded = (action: () => void): void => {
       try {
-        act();
+        action();
       } catch (error) {
         reject(error);
       }
     };
     writable.on('error', () => resolve());
-    for (const over of [lines, readable]) over.on('close', () => resolve());
-    lines.on('line', (line) => guarded(() => hear(line)));
-    looking = setInterval(() => guarded(look), LOOK_MS);
+    for (const source of [lines, readable]) source.on('close', () => resolve());
+    lines.on('line', (line) => guarded(() => handleLine(line)));
+    pollTimer = setInterval(() => guarded(poll), POLL_MS);
     writable.write(`${JSON.stringify({ protocol: PROTOCOL, authority: register.firstAuthority })}\n`);
   }).finally(() => {
-    clearInterval(looking);
+    clearInterval(pollTimer);
     lines.close();
     if (who !== '' && register.isOpen) register.leave(who);
   });
@@ -103,7 +103,7 @@ export interface FollowOptions {
   /** The name under which the follower acknowledges halts in the holder's record. */
   readonly who: string;
   /** Returns the result of a halt, given its local epoch, or null while local acknowledgements are outstanding. */
-  readonly halted: (epoch: number) => Halted | null;
+  readonly halted: (epoch: number) => HaltResult | null;
   /** Called whenever a lease arrives. */
   readonly onLease: () => void;
 }
@@ -112,19 +112,19 @@ export interface FollowOptions {
  * Follows the holder until the stream ends, and rejects if a message cannot be verified. After the first connection, the local
  * record keeps following the holder's and needs its leases.
  */
-export async function followLeases({ readable, writable }: TwoWay, options: FollowOptions): Promise<void> {
+export async function followLeases({ readable, writable }: TwoWayStream, options: FollowOptions): Promise<void> {
   const { register, operator, clockBound, who, halted, onLease } = options;
   const session = randomBytes(16).toString('hex');
   const keeper = new LeaseKeeper();
-  const send = (value: Asked): void => void writable.write(`${JSON.stringify(value)}\n`);
-  let owed: number[] = [];
-  const ask = (): void => {
-    const question = keeper.ask(clockBound, machineNow());
+  const send = (value: FollowerMessage): void => void writable.write(`${JSON.stringify(value)}\n`);
+  let unacknowledged: number[] = [];
+  const tick = (): void => {
+    const question = keeper.requestIfDue(clockBound, machineNow());
     if (question !== null) send({ question });
     try {
-      owed = owed.filter((epoch) => {
-        const here = register.read().hereOf(epoch);
-        const answer = here === null ? { stopped: [], left: [] } : halted(here);
+      unacknowledged = unacknowledged.filter((epoch) => {
+        const localEpoch = register.read().hereOf(epoch);
+        const answer = localEpoch === null ? { stopped: [], left: [] } : halted(localEpoch);
         if (answer !== null) send({ epoch, ...answer });
         return answer === null;
       });
@@ -133,36 +133,36 @@ export async function followLeases({ readable, writable }: TwoWay, options: Foll
     }
   };
   writable.on('error', () => {}); // the readable side closes next
-  const silence = setTimeout(() => readable.destroy(), PATIENCE_MS);
+  const idleTimer = setTimeout(() => readable.destroy(), IDLE_TIMEOUT_MS);
   const lines = createInterface({ input: readable });
   readable.on('close', () => lines.close()); // a destroyed stream never emits `end`
-  let asking: NodeJS.Timeout | undefined;
+  let tickTimer: NodeJS.Timeout | undefined;
   try {
     for await (const line of lines) {
-      silence.refresh();
-      const said = parse(line, 'skein lease serve') as Said | { readonly protocol: string; readonly authority: HaltAuthority };
-      if ('protocol' in said) {
-        if (said.protocol !== PROTOCOL) throw new Error(`the other end uses protocol ${said.protocol}, not ${PROTOCOL}`);
-        send({ session, after: begin(said.authority, register, operator), who });
-        owed = register
+      idleTimer.refresh();
+      const message = parse(line, 'skein lease serve') as GrantMessage | { readonly protocol: string; readonly authority: HaltAuthority };
+      if ('protocol' in message) {
+        if (message.protocol !== PROTOCOL) throw new Error(`the other end uses protocol ${message.protocol}, not ${PROTOCOL}`);
+        send({ session, after: startFollowing(message.authority, register, operator), who });
+        unacknowledged = register
           .read()
           .followed!.inForce(null)
           .map(({ order }) => order.epoch); // the previous connection may have lost these acknowledgements
-        asking ??= setInterval(ask, ASK_MS);
+        tickTimer ??= setInterval(tick, REQUEST_CHECK_MS);
         continue;
       }
-      const { word } = said;
-      take(said, session, register, operator);
-      owed.push(...said.orders.flatMap(({ order }) => (order.kind === 'halt' ? [order.epoch] : [])));
-      if (word.question === null) keeper.heard(word, clockBound, Date.now(), machineNow());
-      else keeper.answered(word.question, word);
+      const { word } = message;
+      applyGrant(message, session, register, operator);
+      unacknowledged.push(...message.orders.flatMap(({ order }) => (order.kind === 'halt' ? [order.epoch] : [])));
+      if (word.question === null) keeper.onBroadcast(word, clockBound, Date.now(), machineNow());
+      else keeper.onReply(word.question, word);
       if (keeper.lease === null) continue;
       register.permit(keeper.lease.until);
       onLease();
     }
   } finally {
-    clearTimeout(silence);
-    clearInterval(asking);
+    clearTimeout(idleTimer);
+    clearInterval(tickTimer);
   }
 }
 
@@ -175,7 +175,7 @@ function parse(line: string, expected: string): unknown {
 }
 
 /** Makes the local record follow the holder's, unless it already does. Returns the holder's last epoch that is known locally. */
-function begin(authority: HaltAuthority, register: HaltRegister, operator: Operator): number {
+function startFollowing(authority: HaltAuthority, register: HaltRegister, operator: Operator): number {
   const { followed } = register.read();
   if (followed !== null) return followed.epoch;
   const problem = authorityProblem(authority);
@@ -185,7 +185,7 @@ function begin(authority: HaltAuthority, register: HaltRegister, operator: Opera
 }
 
 /** Stores the relayed orders and verifies the grant. Throws if either is invalid. */
-function take({ word, orders, publicKey, signature }: Said, session: string, register: HaltRegister, operator: Operator): void {
+function applyGrant({ word, orders, publicKey, signature }: GrantMessage, session: string, register: HaltRegister, operator: Operator): void {
   for (const relayed of orders) {
     if (relayed.order.epoch > register.read().followed!.epoch) appendFollowed(register, operator, { kind: 'relay', relayed });
   }
@@ -197,7 +197,7 @@ function take({ word, orders, publicKey, signature }: Said, session: string, reg
   const { signers } = authority;
   const [key, proof] = [fromHex(publicKey), fromHex(signature)];
   const known = word.session === session && signers.some((signer) => signer.publicKey === publicKey);
-  if (!known || !key || !proof || !verifyIn('halt-lease', utf8(canonicalJson(word)), proof, key, primitives))
+  if (!known || !key || !proof || !verifyInContext('halt-lease', utf8(canonicalJson(word)), proof, key, haltCrypto))
     throw new Error('a lease is not signed for this connection by an operator of the followed machine');
 }
 

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { HaltAuthority, HaltLog, HaltOrder, HaltSignature, Signer } from '../../../core/protocol/index.ts';
-import { HALTS_ONLY, rolesOf, signHaltOrder } from '../../../core/protocol/halt-order.ts';
+import { HALTS_ONLY, signerRoles, signHaltOrder } from '../../../core/protocol/halt-order.ts';
 import { SeedSigner } from '../../../core/protocol/keys.ts';
 import { hex, utf8 } from '../../../core/kernel/index.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
@@ -30,7 +30,7 @@ const primitives = nodeCrypto(() => {
 
 /** Opens the operator's key file, creating a seed if there is none. Throws `KeysError`. */
 export function openOperator(keyFile: string, ask?: AskPassphrase): Operator {
-  return operatorOf(
+  return operatorFromSeed(
     isPem(keyFile)
       ? Uint8Array.from(Buffer.from(openPersonalKey(keyFile, ask).export({ format: 'jwk' }).d!, 'base64url'))
       : openSeed(keyFile, 'the operator', primitives),
@@ -39,10 +39,10 @@ export function openOperator(keyFile: string, ask?: AskPassphrase): Operator {
 
 /** Creates a throwaway operator for one command, on a machine that has no state directory. */
 export function temporaryOperator(): Operator {
-  return operatorOf(Uint8Array.from(randomBytes(32)));
+  return operatorFromSeed(Uint8Array.from(randomBytes(32)));
 }
 
-function operatorOf(seed: Uint8Array): Operator {
+function operatorFromSeed(seed: Uint8Array): Operator {
   const key = new SeedSigner(seed, primitives);
   const secret = primitives.derive(seed, new Uint8Array(0), utf8('skein/operator-secret/1'), 32);
   seed.fill(0);
@@ -58,8 +58,8 @@ function operatorOf(seed: Uint8Array): Operator {
 }
 
 function roleFor({ names, authority, at }: HaltOrder, log: HaltLog, publicKey: string): string {
-  const held = rolesOf(log.authority.signers, publicKey);
+  const ownRoles = signerRoles(log.authority.signers, publicKey);
   const { roles } = authority === undefined ? log.confirmed(names ?? 0, at) : log.confirmedOperators(authority, at);
-  const counting = held.filter((role) => role !== HALTS_ONLY);
-  return counting.find((role) => !roles.includes(role)) ?? counting[0] ?? held[0] ?? 'operator';
+  const confirmingRoles = ownRoles.filter((role) => role !== HALTS_ONLY);
+  return confirmingRoles.find((role) => !roles.includes(role)) ?? confirmingRoles[0] ?? ownRoles[0] ?? 'operator';
 }

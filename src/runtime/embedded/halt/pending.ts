@@ -8,15 +8,15 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 /** A placeholder for the id that the halt gets once it is recorded. */
 export const PENDING_HALT = 'halt/pending';
 
-const fileOf = (record: string): string => `${record}-pending`;
+const markerPath = (record: string): string => `${record}-pending`;
 
-export const isHaltPending = (record: string): boolean => existsSync(fileOf(record));
-export const clearPendingHalt = (record: string): void => rmSync(fileOf(record), { force: true });
+export const isHaltPending = (record: string): boolean => existsSync(markerPath(record));
+export const clearPendingHalt = (record: string): void => rmSync(markerPath(record), { force: true });
 
 /** Creates the marker. Returns false if even that fails. */
 export function markHaltPending(record: string): boolean {
   try {
-    writeFileSync(fileOf(record), '', { flush: true });
+    writeFileSync(markerPath(record), '', { flush: true });
     return true;
   } catch {
     return isHaltPending(record);

@@ -7,7 +7,7 @@ import { HaltRecordError, type HaltRegister } from './register.ts';
 
 export const HALT_POLL_MS = 25; // polling an unchanged record reads one counter, in about 10 us
 
-export interface HaltFollower {
+export interface HaltSubscriber {
   /** The subscriber's connection to the record, if any. The poll uses that of the oldest subscriber. */
   register(): HaltRegister | null;
   /** `hasNews` is false only if the record was readable and unchanged. `at` is the time of the poll, by `performance.now()`. */
@@ -15,15 +15,15 @@ export interface HaltFollower {
 }
 
 /** Polls every `HALT_POLL_MS`, without keeping the process alive. Returns a function that unsubscribes. */
-export function pollHaltRecord(path: string, follower: HaltFollower): () => void {
-  return joinInterval(`halt record ${path}`, HALT_POLL_MS, follower, (followers) => {
+export function pollHaltRecord(path: string, subscriber: HaltSubscriber): () => void {
+  return joinInterval(`halt record ${path}`, HALT_POLL_MS, subscriber, (subscribers) => {
     let seen: number | null = null;
     return () => {
-      const [oldest] = followers;
-      const [at, epoch] = [performance.now(), epochOf(oldest!.register())];
+      const [oldest] = subscribers;
+      const [at, epoch] = [performance.now(), readLatestEpoch(oldest!.register())];
       const hasNews = epoch === null || epoch !== seen;
       seen = epoch;
-      for (const each of followers) each.polled(hasNews, at);
+      for (const each of subscribers) each.polled(hasNews, at);
     };
   });
 }
@@ -32,7 +32,7 @@ export function pollHaltRecord(path: string, follower: HaltFollower): () => void
  * Returns the number of the latest order, or null if each subscriber must check for itself: the record is unreadable, was
  * replaced, or depends on another machine's leases.
  */
-function epochOf(register: HaltRegister | null): number | null {
+function readLatestEpoch(register: HaltRegister | null): number | null {
   try {
     const log = register?.read();
     return log?.followed === null ? log.epoch : null;

@@ -11,8 +11,8 @@ import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../core
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
 import type { HaltRegister } from './register.ts';
 
-const LOOK_COUNTS_MS = 1; // a read is reused this long, so a turn of 64 messages reads once
-const LOOK_MS = 100;
+const READ_REUSE_MS = 1; // a read is reused this long, so a turn of 64 messages reads once
+const READ_INTERVAL_MS = 100;
 
 export interface HaltPortOptions {
   readonly register: HaltRegister;
@@ -24,29 +24,29 @@ export interface HaltPortOptions {
 /** Creates the port. It polls until `register` is closed. */
 export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   const listeners: ((record: HaltRecord) => void)[] = [];
-  let told = 0;
+  let notifiedCount = 0;
   const keeper = new LeaseKeeper();
-  let lookedAt = -Infinity;
+  let readAt = -Infinity;
   /** The result of the last read. Null if it failed, or if the record has changed since. */
   let current: HaltLog | null = null;
 
   /** Reads the record, renews the lease and notifies the listeners of new orders. */
-  const look = (): void => {
+  const readRecord = (): void => {
     const now = clock.monotonic();
-    if (now - lookedAt < LOOK_COUNTS_MS) return;
+    if (now - readAt < READ_REUSE_MS) return;
     current = null;
     const log = register.read();
-    keeper.answered(keeper.question(now - register.heardAgo), log);
-    for (const order of log.orders.slice(told)) {
-      told += 1;
-      for (const listen of listeners) listen(recordOf(order, log));
+    keeper.onReply(keeper.startRequest(now - register.heardAgo), log);
+    for (const order of log.orders.slice(notifiedCount)) {
+      notifiedCount += 1;
+      for (const listener of listeners) listener(toHaltRecord(order, log));
     }
-    lookedAt = now;
+    readAt = now;
     current = log;
   };
-  const tryLook = (): void => {
+  const tryReadRecord = (): void => {
     try {
-      look();
+      readRecord();
     } catch {
       // The previous lease stays valid until it expires, and is not renewed.
     }
@@ -56,11 +56,11 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
     register: () => register,
     polled(hasNews, at) {
       if (hasNews) current = null;
-      if (at - polledAt < LOOK_MS - HALT_POLL_MS / 2) return;
+      if (at - polledAt < READ_INTERVAL_MS - HALT_POLL_MS / 2) return;
       polledAt = at;
       if (!register.isOpen) stopPolling();
-      else if (current === null) tryLook();
-      else keeper.answered(keeper.question(clock.monotonic()), current);
+      else if (current === null) tryReadRecord();
+      else keeper.onReply(keeper.startRequest(clock.monotonic()), current);
     },
   });
 
@@ -70,8 +70,8 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
       let records: HaltRecord[] = [];
       try {
         const log = register.read();
-        told = log.orders.length;
-        records = log.orders.map((order) => recordOf(order, log));
+        notifiedCount = log.orders.length;
+        records = log.orders.map((order) => toHaltRecord(order, log));
       } catch (cause) {
         error = cause as Error;
       }
@@ -82,8 +82,8 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
       try {
         if (append === undefined) throw new Error('this host cannot sign halt orders: use skein halt');
         append(record);
-        lookedAt = -Infinity;
-        look();
+        readAt = -Infinity;
+        readRecord();
       } catch (cause) {
         error = cause as Error;
       }
@@ -91,14 +91,14 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
     },
     onRecord: (listener) => void listeners.push(listener),
     lease() {
-      tryLook();
+      tryReadRecord();
       return keeper.lease;
     },
   };
 }
 
 /** Converts an order to the port's form. A partly confirmed or staged resume ends no halt, and only advances the epoch. */
-function recordOf({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
+function toHaltRecord({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
   const halt = kind === 'halt' ? epoch : names;
   const clusterEpoch = halt === null ? null : log.clusterEpochOf(halt);
   const common = { scope, epoch, by, at, ...(clusterEpoch === null ? {} : { clusterEpoch }) };

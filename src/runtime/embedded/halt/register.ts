@@ -18,7 +18,7 @@ import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { checkFileFormat, NewerFormatError } from '../format-version.ts';
 import { machineName } from '../machine-name.ts';
 import { ownIdentity, type ProcessIdentity } from '../process-identity.ts';
-import { shareDurably, transaction } from '../transaction.ts';
+import { enableDurableWal, transaction } from '../transaction.ts';
 import { clusterLeaseLeft } from './cluster-lease.ts';
 import { isHaltPending } from './pending.ts';
 
@@ -35,10 +35,10 @@ CREATE TABLE acknowledged (
   epoch INTEGER NOT NULL, who TEXT NOT NULL, value TEXT NOT NULL, PRIMARY KEY (epoch, who)
 ) STRICT, WITHOUT ROWID;
 ${['authority', 'halt_order', 'acknowledged']
-  .flatMap((table) => ['UPDATE', 'DELETE'].map((verb) => [table, verb]))
+  .flatMap((table) => ['UPDATE', 'DELETE'].map((command) => [table, command]))
   .map(
-    ([table, verb]) =>
-      `CREATE TRIGGER ${table}_${verb} BEFORE ${verb} ON ${table} BEGIN SELECT raise(ABORT, 'the halt record only grows'); END;`,
+    ([table, command]) =>
+      `CREATE TRIGGER ${table}_${command} BEFORE ${command} ON ${table} BEGIN SELECT raise(ABORT, 'the halt record only grows'); END;`,
   )
   .join('\n')}
 PRAGMA application_id = ${APPLICATION_ID};
@@ -48,7 +48,7 @@ PRAGMA user_version = ${FORMAT};
  * Mutable tables, which are added to older records on opening. `present` lists the processes that must acknowledge a halt,
  * `permitted` has the lease from a followed machine, and `judged` has the last order that the alert rules have evaluated.
  */
-const PRESENT = `
+const STATE_TABLES = `
 CREATE TABLE IF NOT EXISTS present (who TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS permitted (one INTEGER PRIMARY KEY CHECK (one = 1), until REAL NOT NULL, at INTEGER NOT NULL) STRICT;
 CREATE TABLE IF NOT EXISTS judged (one INTEGER PRIMARY KEY CHECK (one = 1), epoch INTEGER NOT NULL) STRICT;
@@ -58,22 +58,22 @@ const REBOOT_MS = 60_000; // a lease older than this by the wall clock may preda
 /**
  * The halt levels for which a halt command waits for a participant. `stop` is HALTED and KILLED, `ease` is FROZEN and REDUCING.
  */
-export type Answers = 'stop' | 'ease' | 'all';
+export type AwaitedHaltLevels = 'stop' | 'ease' | 'all';
 
 /** A participant: a process with programs or agents, which acknowledges halts for as long as it is alive. */
-export interface Present {
+export interface HaltParticipant {
   readonly who: string;
   readonly scopes: readonly string[];
   /** Scopes that cover only part of its work, such as `agent/triage`. */
   readonly activityScopes?: readonly string[];
-  readonly answers: Answers;
+  readonly answers: AwaitedHaltLevels;
   readonly process: ProcessIdentity;
   /** Path of the file that lists its process groups, or null if it has none. */
   readonly record: string | null;
 }
 
 /** Whether a halt of the scope `halted` may affect a participant in `scopes`. A venue's or an agent's work may run anywhere. */
-export function concerns(scopes: readonly string[], halted: string): boolean {
+export function mayBeAffectedByHalt(scopes: readonly string[], halted: string): boolean {
   return !/^(?:run|host|mesh)(?:\/|$)/.test(halted) || scopes.includes(halted);
 }
 
@@ -94,7 +94,7 @@ export interface HaltAck {
   readonly detail: string;
 }
 
-export type Appended = { readonly ok: true; readonly order: HaltOrder } | { readonly ok: false; readonly refusal: Refusal };
+export type HaltAppendResult = { readonly ok: true; readonly order: HaltOrder } | { readonly ok: false; readonly refusal: Refusal };
 
 /** The record cannot be opened, read or written. No effect may start while that lasts. */
 export class HaltRecordError extends SkeinError {
@@ -111,7 +111,7 @@ export class HaltRecordError extends SkeinError {
 }
 
 // Crypto for halt orders, which need signatures and hashes but no MACs. It uses only Node, so a supervisor loads no native code.
-export const primitives: Crypto = nodeCrypto(() => {
+export const haltCrypto: Crypto = nodeCrypto(() => {
   throw new Error('the halt record has no session codes');
 });
 
@@ -131,11 +131,11 @@ export class HaltRegister {
   readonly #inode: number;
   readonly #database: DatabaseSync;
   readonly #version: StatementSync;
-  readonly #after: StatementSync;
+  readonly #selectAfter: StatementSync;
   #log: HaltLog | null = null;
-  #seen = -1;
+  #dataVersion = -1;
   /** The epoch of the last row read. The log may be ahead, because it inserts a halt of its own for an untrusted row. */
-  #row = 0;
+  #lastRowEpoch = 0;
   #permitted = { until: 0, at: 0 };
 
   /** Throws `HaltRecordError`. */
@@ -147,11 +147,11 @@ export class HaltRegister {
       this.#inode = statSync(path).ino;
       checkFileFormat(this.#database, 'it', FORMAT);
       if (!readOnly) {
-        shareDurably(this.#database, LOCK_WAIT_MS);
+        enableDurableWal(this.#database, LOCK_WAIT_MS);
         transaction(this.#database, () => this.#prepare(authority));
       }
       this.#version = this.#database.prepare('PRAGMA data_version');
-      this.#after = this.#database.prepare('SELECT epoch, value, signatures FROM halt_order WHERE epoch > ? ORDER BY epoch');
+      this.#selectAfter = this.#database.prepare('SELECT epoch, value, signatures FROM halt_order WHERE epoch > ? ORDER BY epoch');
     } catch (cause) {
       throw this.#error(cause);
     }
@@ -178,12 +178,12 @@ export class HaltRegister {
       if (!this.isInPlace) throw new Error('it was removed or replaced while this was running');
       if (isHaltPending(this.#path)) throw new Error('`skein halt` was run while it could not be written');
       const version = Number(this.#version.get()!['data_version']);
-      if (version !== this.#seen || this.#log === null) {
+      if (version !== this.#dataVersion || this.#log === null) {
         checkFileFormat(this.#database, 'it', FORMAT); // a newer Skein may have migrated it since
-        this.#take();
+        this.#readNewRows();
         const row = this.#database.prepare('SELECT until, at FROM permitted').get();
         this.#permitted = { until: Number(row?.['until'] ?? 0), at: Number(row?.['at'] ?? 0) };
-        this.#seen = version;
+        this.#dataVersion = version;
       }
       return this.#log!;
     } catch (cause) {
@@ -206,7 +206,7 @@ export class HaltRegister {
   /** Stores a lease from the followed machine. `until` is measured by `machineNow`. */
   permit(until: MonotonicMillis): void {
     this.#permitted = { until, at: Date.now() };
-    this.#change('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#permitted.at);
+    this.#write('INSERT OR REPLACE INTO permitted (one, until, at) VALUES (1, ?, ?)', until, this.#permitted.at);
   }
 
   /** The epoch of the last order that the alert rules have evaluated, or 0 if none. Throws `HaltRecordError`. */
@@ -219,7 +219,7 @@ export class HaltRegister {
   }
 
   judgedTo(epoch: number): void {
-    this.#change('INSERT INTO judged VALUES (1, ?) ON CONFLICT (one) DO UPDATE SET epoch = max(epoch, excluded.epoch)', epoch);
+    this.#write('INSERT INTO judged VALUES (1, ?) ON CONFLICT (one) DO UPDATE SET epoch = max(epoch, excluded.epoch)', epoch);
   }
 
   /** The initial signers, before any order changed them. */
@@ -230,7 +230,7 @@ export class HaltRegister {
 
   /** Returns the orders after the given epoch, with their signatures. */
   signed(after: number): readonly SignedHaltOrder[] {
-    return [...this.#after.iterate(after)].map(({ value, signatures }) => ({
+    return [...this.#selectAfter.iterate(after)].map(({ value, signatures }) => ({
       order: JSON.parse(String(value)) as HaltOrder,
       signatures: JSON.parse(String(signatures)) as HaltSignature[],
     }));
@@ -243,10 +243,10 @@ export class HaltRegister {
     draft: Omit<HaltOrder, 'epoch'>,
     sign: (order: HaltOrder, log: HaltLog) => readonly HaltSignature[],
     now: number = draft.at,
-  ): Appended {
+  ): HaltAppendResult {
     try {
       return transaction(this.#database, () => {
-        this.#take();
+        this.#readNewRows();
         const order: HaltOrder = { epoch: this.#log!.epoch + 1, from: machineName(), ...draft };
         const signatures = sign(order, this.#log!);
         const refusal = this.#log!.admit({ order, signatures }, now);
@@ -254,7 +254,7 @@ export class HaltRegister {
         this.#database
           .prepare('INSERT INTO halt_order (epoch, value, signatures) VALUES (?, ?, ?)')
           .run(order.epoch, JSON.stringify(order), JSON.stringify(signatures));
-        this.#row = order.epoch;
+        this.#lastRowEpoch = order.epoch;
         return { ok: true, order };
       });
     } catch (cause) {
@@ -267,10 +267,10 @@ export class HaltRegister {
   alarm(draft: Omit<HaltOrder, 'epoch'>): HaltOrder {
     try {
       return transaction(this.#database, () => {
-        this.#take();
+        this.#readNewRows();
         const epoch = this.#log!.epoch + 1;
         this.#database.prepare('INSERT INTO halt_order VALUES (?, ?, ?)').run(epoch, JSON.stringify({ epoch, ...draft }), '[]');
-        this.#take();
+        this.#readNewRows();
         return this.#log!.halt(epoch)!;
       });
     } catch (cause) {
@@ -280,25 +280,25 @@ export class HaltRegister {
   }
 
   /** Registers a participant, whose acknowledgement halt commands then wait for. Throws `HaltRecordError`. */
-  enter(present: Partial<Present> & { who: string }): void {
+  enter(present: Partial<HaltParticipant> & { who: string }): void {
     const { who, scopes = [], activityScopes, answers = 'all', process = ownIdentity(), record = null } = present;
     const value = JSON.stringify({ scopes, activityScopes, answers, process, record });
-    this.#change('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
+    this.#write('INSERT OR REPLACE INTO present (who, value) VALUES (?, ?)', who, value);
   }
 
   /** Unregisters a participant, unless another process has since registered under the same name. */
   leave(who: string, { pid, started }: ProcessIdentity = ownIdentity()): void {
     const same = "value ->> '$.process.pid' = ? AND value ->> '$.process.started' = ?";
-    this.#change(`DELETE FROM present WHERE who = ? AND ${same}`, who, pid, started);
+    this.#write(`DELETE FROM present WHERE who = ? AND ${same}`, who, pid, started);
   }
 
   /** Lists the participants, including those whose process died without unregistering. */
-  present(): readonly Present[] {
+  present(): readonly HaltParticipant[] {
     try {
       return this.#database
         .prepare('SELECT who, value FROM present')
         .all()
-        .map(({ who, value }) => ({ who: String(who), ...(JSON.parse(String(value)) as Omit<Present, 'who'>) }));
+        .map(({ who, value }) => ({ who: String(who), ...(JSON.parse(String(value)) as Omit<HaltParticipant, 'who'>) }));
     } catch (cause) {
       throw this.#error(cause);
     }
@@ -308,7 +308,7 @@ export class HaltRegister {
   acknowledge({ epoch, who, ...rest }: HaltAck): void {
     const value = JSON.stringify(rest);
     const kept = value.length <= ACK_CHARS_MAX ? value : JSON.stringify({ ...rest, stopped: [], left: rest.left.slice(0, 1000) });
-    this.#change('INSERT OR IGNORE INTO acknowledged (epoch, who, value) VALUES (?, ?, ?)', epoch, who, kept);
+    this.#write('INSERT OR IGNORE INTO acknowledged (epoch, who, value) VALUES (?, ?, ?)', epoch, who, kept);
   }
 
   acknowledged(epoch: number): readonly HaltAck[] {
@@ -326,18 +326,18 @@ export class HaltRegister {
     if (this.#database.isOpen) this.#database.close();
   }
 
-  #take(): void {
-    if (this.#log === null || this.#log.epoch === 0) this.#log = this.#begin(); // the initial signers may have been added since
-    for (const { epoch, value, signatures } of this.#after.iterate(this.#row)) {
-      this.#row = Number(epoch);
-      const why = admitRow(this.#log, String(value), String(signatures), this.#row);
-      if (why !== null) this.#log.distrust(this.#row, `row ${this.#row} of ${this.#path} cannot be trusted: ${why}`, 0);
+  #readNewRows(): void {
+    if (this.#log === null || this.#log.epoch === 0) this.#log = this.#newLog(); // the initial signers may have been added since
+    for (const { epoch, value, signatures } of this.#selectAfter.iterate(this.#lastRowEpoch)) {
+      this.#lastRowEpoch = Number(epoch);
+      const why = admitRow(this.#log, String(value), String(signatures), this.#lastRowEpoch);
+      if (why !== null) this.#log.distrust(this.#lastRowEpoch, `row ${this.#lastRowEpoch} of ${this.#path} cannot be trusted: ${why}`, 0);
     }
   }
 
-  #begin(): HaltLog {
-    this.#row = 0;
-    return new HaltLog(this.firstAuthority, primitives);
+  #newLog(): HaltLog {
+    this.#lastRowEpoch = 0;
+    return new HaltLog(this.firstAuthority, haltCrypto);
   }
 
   #prepare(authority: HaltAuthority | undefined): void {
@@ -345,12 +345,12 @@ export class HaltRegister {
     const application = Number(this.#database.prepare('PRAGMA application_id').get()!['application_id']);
     if (tables > 0 && application !== APPLICATION_ID) throw new Error('it is a database of another program: move it away');
     if (tables === 0) this.#database.exec(TABLES);
-    this.#database.exec(PRESENT);
+    this.#database.exec(STATE_TABLES);
     if (authority === undefined) return;
     this.#database.prepare('INSERT OR IGNORE INTO authority (one, value) VALUES (1, ?)').run(JSON.stringify(authority));
   }
 
-  #change(statement: string, ...values: readonly (string | number)[]): void {
+  #write(statement: string, ...values: readonly (string | number)[]): void {
     try {
       this.#database.prepare(statement).run(...values);
     } catch (cause) {

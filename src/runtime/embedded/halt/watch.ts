@@ -10,7 +10,7 @@ import { LEASE_LIFE } from '../../../core/protocol/lease-keeper.ts';
 import type { ProcessIdentity } from '../process-identity.ts';
 import { isHaltPending } from './pending.ts';
 import { HALT_POLL_MS, pollHaltRecord } from './poll.ts';
-import { type Answers, concerns, HaltRegister } from './register.ts';
+import { type AwaitedHaltLevels, mayBeAffectedByHalt, HaltRegister } from './register.ts';
 
 export interface HaltWatchSettings {
   readonly path: string;
@@ -23,7 +23,7 @@ export interface HaltWatchSettings {
   /**
    * The halt levels for which commands wait for its acknowledgement. Default: `all`. It is notified of every level regardless.
    */
-  readonly answers?: Answers;
+  readonly answers?: AwaitedHaltLevels;
   /** An acknowledgement is expected while this process is alive. Default: the current process. */
   readonly process?: ProcessIdentity;
   /** Path of the supervisor's list of process groups, which lets others kill them if no acknowledgement arrives. */
@@ -41,7 +41,7 @@ export interface HaltNotice {
   readonly whole: boolean;
 }
 
-export interface HaltWatchActs {
+export interface HaltWatchCallbacks {
   /** Called when a halt takes effect; `over` is called when it ends. Returns the names of the things being stopped, if any. */
   halt(notice: HaltNotice): readonly string[];
   /** Returns those of `names` that are still running. */
@@ -65,40 +65,40 @@ export interface HaltWatch {
 }
 
 /** Starts watching. The record has been read once by the time this returns. */
-export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): HaltWatch {
+export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCallbacks): HaltWatch {
   const { path, who, scopes = [] } = settings;
-  const held = new Map<number, HaltNotice>();
+  const activeHalts = new Map<number, HaltNotice>();
   let stopping: { readonly epoch: number; readonly names: readonly string[]; readonly since: number }[] = [];
   let register: HaltRegister | null = null;
   let readAt = performance.now();
-  let blind = false;
+  let isUnknown = false;
   let hasFailed = false;
-  let seen = 0;
+  let lastEpoch = 0;
 
-  const hear = (log: readonly HaltInForce[]): void => {
+  const applyHalts = (log: readonly HaltInForce[]): void => {
     const present = new Set(log.map(({ order }) => order.epoch));
-    for (const [epoch, notice] of held) {
+    for (const [epoch, notice] of activeHalts) {
       if (present.has(epoch)) continue;
-      held.delete(epoch);
-      acts.over?.(notice);
+      activeHalts.delete(epoch);
+      callbacks.over?.(notice);
     }
     for (const { order, level } of log) {
       const { epoch, scope, by, reason } = order;
-      if (held.has(epoch) || !concerns(scopes, scope)) continue;
+      if (activeHalts.has(epoch) || !mayBeAffectedByHalt(scopes, scope)) continue;
       const notice = { id: haltId(epoch), scope, level, by, reason, whole: scope === 'global' || scopes.includes(scope) };
-      held.set(epoch, notice);
-      stopping.push({ epoch, names: acts.halt(notice), since: performance.now() });
+      activeHalts.set(epoch, notice);
+      stopping.push({ epoch, names: callbacks.halt(notice), since: performance.now() });
     }
   };
 
-  const acknowledge = (on: HaltRegister): void => {
+  const acknowledge = (haltRegister: HaltRegister): void => {
     stopping = stopping.filter(({ epoch, names, since }) => {
-      const left = acts.left(names);
+      const left = callbacks.left(names);
       if (left.length > 0 && performance.now() - since < STOPPED_MS_MAX) return true;
-      const gone = new Set(left);
-      const stopped = names.filter((name) => !gone.has(name));
-      const peers = acts.peers?.() ?? [];
-      on.acknowledge({
+      const stillRunning = new Set(left);
+      const stopped = names.filter((name) => !stillRunning.has(name));
+      const peers = callbacks.peers?.() ?? [];
+      haltRegister.acknowledge({
         epoch,
         who,
         at: Date.now(),
@@ -111,7 +111,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
     });
   };
 
-  const owes = (): boolean => stopping.length > 0 && register?.isInPlace === true;
+  const hasPendingAck = (): boolean => stopping.length > 0 && register?.isInPlace === true;
 
   const look = (): void => {
     let why = 'no lease was received from the followed machine';
@@ -122,9 +122,9 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       }
       const log = register.read();
       readAt = performance.now() - register.heardAgo;
-      if (log.epoch !== seen) {
-        hear(log.inForce(null));
-        seen = log.epoch;
+      if (log.epoch !== lastEpoch) {
+        applyHalts(log.inForce(null));
+        lastEpoch = log.epoch;
       }
       if (stopping.length > 0) acknowledge(register);
       hasFailed = false;
@@ -137,19 +137,19 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
       }
       why = `the halt record could not be read: ${error instanceof Error ? error.message : String(error)}`;
     }
-    const wasBlind = blind;
+    const wasUnknown = isUnknown;
     const isPending = register === null && isHaltPending(path);
-    blind = isPending || performance.now() - readAt >= LEASE_LIFE;
-    if (blind && !wasBlind)
-      acts.blind(isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`);
-    if (wasBlind && !blind) acts.sees?.();
+    isUnknown = isPending || performance.now() - readAt >= LEASE_LIFE;
+    if (isUnknown && !wasUnknown)
+      callbacks.blind(isPending ? 'halted by `skein halt` while the halt record could not be written' : `for ${LEASE_LIFE} ms ${why}`);
+    if (wasUnknown && !isUnknown) callbacks.sees?.();
   };
 
   look();
   const stopPolling = pollHaltRecord(path, {
     register: () => register,
     polled(hasNews, at) {
-      if (hasNews || blind || hasFailed || stopping.length > 0) look();
+      if (hasNews || isUnknown || hasFailed || stopping.length > 0) look();
       else readAt = at;
     },
   });
@@ -158,7 +158,7 @@ export function watchHalts(settings: HaltWatchSettings, acts: HaltWatchActs): Ha
     look,
     async close() {
       // oxlint-disable-next-line no-await-in-loop -- one look after another, for a second at most
-      while (owes()) await new Promise((resolve) => void setTimeout(resolve, HALT_POLL_MS));
+      while (hasPendingAck()) await new Promise((resolve) => void setTimeout(resolve, HALT_POLL_MS));
       stopPolling();
       clearInterval(keepAlive);
       try {

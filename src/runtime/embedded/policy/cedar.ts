@@ -79,34 +79,34 @@ function create(cedar: typeof Cedar): CedarEngine {
     validate: (policies, schema) => {
       const answer = cedar.validate({
         schema: schema as Cedar.Schema,
-        policies: named(policies),
+        policies: toPolicySet(policies),
         validationSettings: { mode: 'strict' },
       });
-      if (answer.type === 'failure') return problemsOf(answer.errors);
-      return [...answer.validationErrors, ...answer.validationWarnings].map(({ policyId, error }) => problem(error, policyId));
+      if (answer.type === 'failure') return toProblems(answer.errors);
+      return [...answer.validationErrors, ...answer.validationWarnings].map(({ policyId, error }) => toProblem(error, policyId));
     },
     schemaJson: (schema) => {
       const answer = cedar.schemaToJson(schema);
       return answer.type === 'success'
         ? { ok: true, json: answer.json }
-        : { ok: false, problems: problemsOf(answer.errors, schema) };
+        : { ok: false, problems: toProblems(answer.errors, schema) };
     },
     checkEntities: (entities, schema) => {
       try {
         const answer = cedar.checkParseEntities({ entities: entities as Cedar.Entities, schema: schema as Cedar.Schema });
-        return answer.type === 'failure' ? problemsOf(answer.errors) : [];
+        return answer.type === 'failure' ? toProblems(answer.errors) : [];
       } catch (error) {
         return [{ policy: '*', message: error instanceof Error ? error.message : String(error), help: null, line: null }];
       }
     },
     reference: (policies, schema) => {
       const id = `set-${prepared++}`;
-      const answer = cedar.preparsePolicySet(id, named(policies));
+      const answer = cedar.preparsePolicySet(id, toPolicySet(policies));
       if (answer.type === 'failure') throw new Error(`previously parsed policies no longer parse: ${answer.errors[0]?.message}`);
-      if (schema === undefined) return (request) => ask(cedar, { preparsedPolicySetId: id }, request);
+      if (schema === undefined) return (request) => authorize(cedar, { preparsedPolicySetId: id }, request);
       const parsed = cedar.preparseSchema(id, schema as Cedar.Schema);
       if (parsed.type === 'failure') throw new Error(`the schema cannot be prepared: ${parsed.errors[0]?.message}`);
-      return (request) => ask(cedar, { preparsedPolicySetId: id, preparsedSchemaName: id, validateRequest: false }, request);
+      return (request) => authorize(cedar, { preparsedPolicySetId: id, preparsedSchemaName: id, validateRequest: false }, request);
     },
   };
 }
@@ -115,15 +115,15 @@ function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
   // The engine loses a field of this name when it builds JavaScript objects, which would change the policy's meaning.
   if (text.includes('__proto__')) return failed('*', '__proto__ cannot be named in a policy');
   const parsed = cedar.checkParsePolicySet({ staticPolicies: text });
-  if (parsed.type === 'failure') return { ok: false, problems: problemsOf(parsed.errors, text) };
+  if (parsed.type === 'failure') return { ok: false, problems: toProblems(parsed.errors, text) };
   const marked = markLongs(text);
-  const [texts, exact] = [partsOf(cedar, text), partsOf(cedar, marked.text)];
+  const [texts, exact] = [splitPolicies(cedar, text), splitPolicies(cedar, marked.text)];
   if (typeof texts === 'string' || typeof exact === 'string')
     return failed('*', typeof texts === 'string' ? texts : String(exact));
   const policies: CedarPolicy[] = [];
   for (const [i, part] of exact.entries()) {
     const answer = cedar.policyToJson(part);
-    if (answer.type === 'failure') return { ok: false, problems: problemsOf(answer.errors) };
+    if (answer.type === 'failure') return { ok: false, problems: toProblems(answer.errors) };
     const id = answer.json.annotations?.['id'] ?? `policy${i}`;
     if (policies.some((each) => each.id === id)) return failed(id, `two policies have the id ${id}`);
     policies.push({ id, text: texts[i]!, json: unmarkLongs(answer.json, marked.mark) });
@@ -132,27 +132,27 @@ function parse(cedar: typeof Cedar, text: string): ParsedPolicies {
 }
 
 /** Splits a text into policies in source order (the engine sorts policy10 before policy2). Returns a string on error. */
-function partsOf(cedar: typeof Cedar, text: string): readonly string[] | string {
+function splitPolicies(cedar: typeof Cedar, text: string): readonly string[] | string {
   const parts = cedar.policySetTextToParts(text);
   if (parts.type === 'failure') return parts.errors.map((each) => each.message).join('; ');
   if (parts.policy_templates.length > 0) return 'templates are not supported: write one policy for each link';
   const after = new Map<string, number>();
-  const places = parts.policies.map((part) => {
+  const positions = parts.policies.map((part) => {
     const at = text.indexOf(part, after.get(part) ?? 0);
     after.set(part, at + part.length);
     return { part, at };
   });
-  if (places.some(({ at }) => at === -1)) return 'the Cedar engine returned different policy text than it was given';
-  return places.toSorted((a, b) => a.at - b.at).map(({ part }) => part);
+  if (positions.some(({ at }) => at === -1)) return 'the Cedar engine returned different policy text than it was given';
+  return positions.toSorted((a, b) => a.at - b.at).map(({ part }) => part);
 }
 
-function named(policies: readonly CedarPolicy[]): Cedar.PolicySet {
+function toPolicySet(policies: readonly CedarPolicy[]): Cedar.PolicySet {
   return { staticPolicies: Object.fromEntries(policies.map(({ id, text }) => [id, text])) };
 }
 
 type Prepared = Pick<Cedar.StatefulAuthorizationCall, 'preparsedPolicySetId' | 'preparsedSchemaName' | 'validateRequest'>;
 
-function ask(cedar: typeof Cedar, names: Prepared, request: CedarRequest): CedarAnswer {
+function authorize(cedar: typeof Cedar, names: Prepared, request: CedarRequest): CedarAnswer {
   const { principal, action, resource, context, entities } = request;
   let answer: Cedar.AuthorizationAnswer;
   try {
@@ -178,11 +178,11 @@ const failed = (policy: string, message: string): ParsedPolicies => ({
   problems: [{ policy, message, help: null, line: null }],
 });
 
-function problemsOf(errors: readonly Cedar.DetailedError[], text?: string): readonly CedarProblem[] {
-  return errors.map((each) => problem(each, '*', text));
+function toProblems(errors: readonly Cedar.DetailedError[], text?: string): readonly CedarProblem[] {
+  return errors.map((each) => toProblem(each, '*', text));
 }
 
-function problem(error: Cedar.DetailedError, policy: string, text?: string): CedarProblem {
+function toProblem(error: Cedar.DetailedError, policy: string, text?: string): CedarProblem {
   const start = error.sourceLocations?.[0]?.start;
   const line =
     start === undefined || text === undefined ? null : Buffer.from(text).subarray(0, start).toString().split('\n').length;

@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { hex, SkeinError, StorageError } from '../../../core/kernel/index.ts';
 import { type Action, KeysError } from '../../../core/ports/index.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
-import { makeHome } from '../home.ts';
+import { createStateDirectory } from '../home.ts';
 import { openPersonalKey } from '../personal-key.ts';
 import { lockFile } from '../file-lock.ts';
 
@@ -25,22 +25,22 @@ const DECISIONS_BYTES_MAX = 16 << 20; // about 20,000 decisions; beyond it, the 
 const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
 const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
-const USUAL_MAX = 16; // routine decisions per 20 ms batch, so under load the log spans 30 s rather than 2 s
+const ROUTINE_PER_BATCH_MAX = 16; // routine decisions per 20 ms batch, so under load the log spans 30 s rather than 2 s
 /** Decisions not yet written, by log path. Module-level, because hosts in one process may share a state directory. */
-const waiting = new Map<string, string[]>();
+const unwrittenDecisions = new Map<string, string[]>();
 
 /** Several files concatenated into one text. */
-export interface Written {
+export interface CombinedSource {
   readonly text: string;
   /** Maps a line of the combined text to its source, such as `desk.cedar:3`. */
   readonly at: (line: number) => string;
 }
 
 export interface PolicySources {
-  readonly cedar: Written;
+  readonly cedar: CombinedSource;
   /** The `.cedar` files that contain only comments. */
   readonly empty: readonly string[];
-  readonly schema: Written;
+  readonly schema: CombinedSource;
   readonly packs: readonly { readonly file: string; readonly toml: unknown }[];
   readonly entities: unknown;
   readonly reviewers: unknown;
@@ -75,19 +75,19 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   const names = list(folder);
   if (names === null) return { ok: false, problems: [`directory ${folder} does not exist`] };
   if (names.length > FILES_MAX) problems.push(`${names.length} files, at most ${FILES_MAX}`);
-  const ending = (end: string, from = names): readonly string[] => from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
-  if (ending('.cedar').length === 0) problems.push('no *.cedar file: write one');
-  const [cedar, schema] = [written(ending('.cedar'), text), written(ending('.cedarschema'), text)];
+  const filesEndingIn = (end: string, from = names): readonly string[] => from.filter((each) => each.endsWith(end)).slice(0, FILES_MAX);
+  if (filesEndingIn('.cedar').length === 0) problems.push('no *.cedar file: write one');
+  const [cedar, schema] = [combineFiles(filesEndingIn('.cedar'), text), combineFiles(filesEndingIn('.cedarschema'), text)];
   if (schema.text === '') problems.push('no *.cedarschema file: a schema is required to validate the policies');
   const packs = [];
-  for (const file of ending('.toml')) packs.push({ file, toml: await toml(file, text(file), problems) });
-  const within = (inner: string): PolicySources['cases'] =>
-    ending('.json', list(join(folder, inner)) ?? []).map((file) => ({ file, json: json(`${inner}/${file}`) }));
-  const [cases, contracts] = [within('tests'), within('contracts')];
+  for (const file of filesEndingIn('.toml')) packs.push({ file, toml: await parseToml(file, text(file), problems) });
+  const readJsonFolder = (inner: string): PolicySources['cases'] =>
+    filesEndingIn('.json', list(join(folder, inner)) ?? []).map((file) => ({ file, json: json(`${inner}/${file}`) }));
+  const [cases, contracts] = [readJsonFolder('tests'), readJsonFolder('contracts')];
   const entities = names.includes('entities.json') ? json('entities.json') : [];
   const reviewers = names.includes('reviewers.json') ? json('reviewers.json') : [];
   if (problems.length > 0) return { ok: false, problems };
-  const empty = ending('.cedar').filter(
+  const empty = filesEndingIn('.cedar').filter(
     (name) =>
       text(name)
         .replaceAll(/\/\/.*/g, '')
@@ -96,7 +96,7 @@ export async function readPolicySources(folder: string): Promise<ReadSources> {
   return { ok: true, sources: { cedar, empty, schema, packs, entities, reviewers, cases, contracts } };
 }
 
-function written(names: readonly string[], text: (name: string) => string): Written {
+function combineFiles(names: readonly string[], text: (name: string) => string): CombinedSource {
   const lines = names.map((name) => text(name).split('\n'));
   const places = lines.flatMap((each, i) => each.map((_, line) => `${names[i]}:${line + 1}`));
   return { text: lines.flat().join('\n'), at: (line) => places[line - 1] ?? `line ${line}` };
@@ -107,7 +107,7 @@ function list(folder: string): readonly string[] | null {
 }
 
 /** Parses a guardrail pack. TOML dates become `YYYY-MM-DD` strings, because packs do not use times of day. */
-async function toml(file: string, text: string, problems: string[]): Promise<unknown> {
+async function parseToml(file: string, text: string, problems: string[]): Promise<unknown> {
   const { parse, TomlDate, TomlError } = await import('smol-toml');
   const plain = (value: unknown): unknown => {
     if (value instanceof TomlDate) return value.toISOString().slice(0, 10);
@@ -148,14 +148,14 @@ function readVersioned(text: string, path: string): unknown {
 export class PolicyFiles {
   readonly home: string;
   readonly #folder: string;
-  readonly #keeps: boolean;
+  readonly #recordsDecisions: boolean;
 
   /**
    * Takes the state directory. The second argument is false if decision inputs are secret, and decisions are then not recorded.
    */
-  constructor(home: string, keeps = true) {
+  constructor(home: string, recordsDecisions = true) {
     this.home = home;
-    this.#keeps = keeps;
+    this.#recordsDecisions = recordsDecisions;
     this.#folder = join(home, 'policy');
   }
 
@@ -230,7 +230,7 @@ export class PolicyFiles {
       .slice(-max)
       .flatMap((line) => {
         try {
-          return [readVersioned(line, this.#decisions)];
+          return [readVersioned(line, this.#decisionsPath)];
         } catch (error) {
           if (error instanceof NewerPolicyFormatError) throw error;
           return [];
@@ -244,14 +244,14 @@ export class PolicyFiles {
    * whatever a crash loses. The second argument marks a routine decision. Those are sampled, so that a flood cannot displace the
    * rest.
    */
-  recordDecision(decision: unknown, isUsual = false): void {
-    const lines = waiting.get(this.#decisions);
-    if (!this.#keeps || (isUsual && (lines?.length ?? 0) >= USUAL_MAX)) return;
+  recordDecision(decision: unknown, isRoutine = false): void {
+    const lines = unwrittenDecisions.get(this.#decisionsPath);
+    if (!this.#recordsDecisions || (isRoutine && (lines?.length ?? 0) >= ROUTINE_PER_BATCH_MAX)) return;
     const line = versioned(decision);
     if (line.length > DECISION_CHARS_MAX) return;
     if (lines !== undefined) return void lines.push(line);
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    waiting.set(this.#decisions, [line]);
+    unwrittenDecisions.set(this.#decisionsPath, [line]);
     setTimeout(() => {
       try {
         this.#writeDecisions();
@@ -282,9 +282,9 @@ export class PolicyFiles {
   }
 
   #writeDecisions(): void {
-    const path = this.#decisions;
-    const added = waiting.get(path);
-    waiting.delete(path);
+    const path = this.#decisionsPath;
+    const added = unwrittenDecisions.get(path);
+    unwrittenDecisions.delete(path);
     if (added === undefined || !existsSync(this.#folder)) return; // a temporary state directory is removed with its host
     if (existsSync(path) && statSync(path).size > DECISIONS_BYTES_MAX) this.#rewriteDecisions((_, share) => share < 0.5);
     appendFileSync(path, `${added.join('\n')}\n`, { mode: 0o600 });
@@ -293,7 +293,7 @@ export class PolicyFiles {
   /** Rewrites the log under a lock. Otherwise a process that read it before an erasure could write the erased lines back. */
   #rewriteDecisions(isRemoved: (line: string, shareBefore: number) => boolean): void {
     if (!existsSync(this.#folder)) return;
-    const path = this.#decisions;
+    const path = this.#decisionsPath;
     const lock = lockFile(join(this.#folder, 'decisions.lock'), LOCK_MS);
     if (lock === null)
       throw new StorageError(`cannot lock ${path}: another process is rewriting it, or its directory is read-only`);
@@ -313,7 +313,7 @@ export class PolicyFiles {
     }
   }
 
-  get #decisions(): string {
+  get #decisionsPath(): string {
     return join(this.#folder, 'decisions.jsonl');
   }
 
@@ -330,7 +330,7 @@ export class PolicyFiles {
   /** Writes a file atomically. */
   #write(name: string, text: string): void {
     const path = join(this.#folder, name);
-    makeHome(this.home);
+    createStateDirectory(this.home);
     mkdirSync(dirname(path), { recursive: true });
     writeAtomicSync(path, text, { flush: true, mode: 0o600, temporary: `${path}.${process.pid}.part` });
   }

@@ -32,7 +32,7 @@ export function secretsIn(names: Iterable<string>, env: Readonly<Record<string, 
 }
 
 function secretParts(name: string, value: string): string[] {
-  const parts = embedded(value);
+  const parts = embeddedSecrets(value);
   if (!isSecret(name, value)) return parts;
   // Mask the pieces too, because programs print a key file line by line and a list of keys one at a time.
   const pieces = value.split(/[\s,;"]+|\\n/).filter((piece) => isRandom(piece));
@@ -59,7 +59,7 @@ function isRandom(value: string): boolean {
 }
 
 /** Finds secrets inside a URL, a connection string, a list of headers or JSON. */
-function embedded(value: string): string[] {
+function embeddedSecrets(value: string): string[] {
   const found: string[] = [];
   for (const [, user = '', password] of value.matchAll(/(?::\/\/|^)([^\s:/@]*)(?::(?!\/\/)([^\s/]*))?@/g)) {
     if (isRandom(user) && (password === undefined || password.length < LENGTH_MIN || password === 'x-oauth-basic'))

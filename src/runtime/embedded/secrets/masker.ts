@@ -27,14 +27,14 @@ export class Masker {
   constructor(secrets: readonly Secret[]) {
     const texts = new Set<string>();
     for (const { name, value } of secrets) {
-      for (const form of formsOf(value).flatMap(inPieces)) {
+      for (const form of encodedForms(value).flatMap(inPieces)) {
         texts.add(form);
         this.#names.set(Buffer.from(form).toString('latin1'), name);
       }
       for (const piece of inPieces(value)) this.#names.set(Buffer.from(piece, 'utf16le').toString('latin1'), name);
     }
-    this.#inBytes = anyOf([...this.#names.keys()]);
-    this.#inText = anyOf([...texts]);
+    this.#inBytes = alternationPattern([...this.#names.keys()]);
+    this.#inText = alternationPattern([...texts]);
   }
 
   text(text: string): string {
@@ -58,7 +58,7 @@ export class Masker {
     let text = bytes.toString('latin1').replace(this.#inBytes, MASK);
     const lead = cut.atStart ? this.#leadingFragment(text) : 0;
     if (lead >= FRAGMENT_MIN) text = MASK + text.slice(lead);
-    const open = cut.atEnd ? this.#openFrom(text) : text.length;
+    const open = cut.atEnd ? this.#partialSecretStart(text) : text.length;
     if (text.length - open >= FRAGMENT_MIN) text = text.slice(0, open) + MASK;
     return Buffer.from(text, 'latin1');
   }
@@ -68,7 +68,7 @@ export class Masker {
     return {
       push: (chunk) => {
         const text = held + chunk.toString('latin1');
-        let end = this.#openFrom(text);
+        let end = this.#partialSecretStart(text);
         for (const match of text.matchAll(this.#inBytes)) {
           if (match.index < end) end = Math.max(end, match.index + match[0].length);
         }
@@ -84,7 +84,7 @@ export class Masker {
   }
 
   /** Returns the index of the longest suffix of `text` that is a prefix of a secret, or the length of `text` if there is none. */
-  #openFrom(text: string): number {
+  #partialSecretStart(text: string): number {
     let from = text.length;
     for (const form of this.#names.keys()) {
       const first = form[0]!;
@@ -105,7 +105,7 @@ export class Masker {
   }
 }
 
-function formsOf(value: string): string[] {
+function encodedForms(value: string): string[] {
   const escaped = (text: string): string => JSON.stringify(text).slice(1, -1);
   const unicode = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
   const json = escaped(value);
@@ -143,7 +143,7 @@ function inPieces(form: string): string[] {
 }
 
 /** Builds a pattern that matches any of the strings, trying the longest first. */
-function anyOf(forms: readonly string[]): RegExp {
+function alternationPattern(forms: readonly string[]): RegExp {
   const sources = forms.toSorted((a, b) => b.length - a.length).map((form) => form.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   return new RegExp(sources.length === 0 ? '(?!)' : sources.join('|'), 'g');
 }

@@ -22,20 +22,20 @@ else serve(workerData as CommitThreadData, parentPort!);
 
 function serve(data: CommitThreadData, port: MessagePort): void {
   /** Replies to send once everything written so far has been synced. */
-  let unsaid: (() => void)[] = [];
+  let pendingReplies: (() => void)[] = [];
   let isSyncing = false;
   let hasFailed = false;
   let maintenance: NodeJS.Immediate | null = null;
   let isClosed = false;
 
-  function say(message: FromCommitThread, transfer: ArrayBuffer[] = []): void {
+  function reply(message: FromCommitThread, transfer: ArrayBuffer[] = []): void {
     port.postMessage(message, transfer);
   }
 
-  function sayFailed(error: unknown): void {
+  function replyFailed(error: unknown): void {
     hasFailed = true;
     const { code, message } = storeError(data.path, error);
-    say({ kind: 'failed', code, message });
+    reply({ kind: 'failed', code, message });
     port.removeAllListeners('message'); // the next group may already be queued, and must not be written after a gap
     port.close();
   }
@@ -43,13 +43,13 @@ function serve(data: CommitThreadData, port: MessagePort): void {
   try {
     const partition = new Partition(data);
     const { incarnation, ledgerLength } = partition;
-    for (const page of partition.recordPages()) say({ kind: 'page', page });
-    say({ kind: 'opened', incarnation, ledgerLength });
-    const witnessing = data.witness === null ? undefined : setInterval(() => partition.showWitness(), WITNESS_MS).unref();
+    for (const page of partition.recordPages()) reply({ kind: 'page', page });
+    reply({ kind: 'opened', incarnation, ledgerLength });
+    const witnessTimer = data.witness === null ? undefined : setInterval(() => partition.submitToWitness(), WITNESS_MS).unref();
     let isReleased = false;
     // A shared thread outlives its stores, so it must clean up after one that was dropped without being closed.
     port.once('close', () => {
-      clearInterval(witnessing);
+      clearInterval(witnessTimer);
       if (isReleased || hasFailed) return;
       hasFailed = true;
       partition.close();
@@ -64,23 +64,23 @@ function serve(data: CommitThreadData, port: MessagePort): void {
         isClosed = true;
         partition.close();
         isReleased = true;
-        say({ kind: 'closed' });
+        reply({ kind: 'closed' });
         port.close();
       }
     });
   } catch (error) {
-    sayFailed(error);
+    replyFailed(error);
   }
 
   function commit(partition: Partition, { buffer, length, first, last }: ToCommitThread & { kind: 'commit' }): void {
     try {
       partition.commit(buffer, length, first, last);
-      unsaid.push(() => say({ kind: 'committed', buffer }, [buffer]));
+      pendingReplies.push(() => reply({ kind: 'committed', buffer }, [buffer]));
       if (!isSyncing) sync(partition);
       maintainSoon(partition);
     } catch (error) {
       partition.close();
-      sayFailed(error);
+      replyFailed(error);
     }
   }
 
@@ -97,40 +97,40 @@ function serve(data: CommitThreadData, port: MessagePort): void {
   }
 
   function sync(partition: Partition): void {
-    const covered = unsaid;
-    unsaid = [];
+    const covered = pendingReplies;
+    pendingReplies = [];
     isSyncing = true;
     partition.sync((error) => {
       isSyncing = false;
       if (hasFailed || isClosed) return; // the store failed or was closed during the sync
       if (error !== null) {
         partition.close();
-        return sayFailed(error);
+        return replyFailed(error);
       }
       for (const one of covered) one();
-      if (unsaid.length > 0) sync(partition);
+      if (pendingReplies.length > 0) sync(partition);
     });
   }
 
   /** Replies without waiting for the sync, because the host itself withholds output until the commit it depends on is durable. */
   function readRecords(partition: Partition, { call, queries }: ToCommitThread & { kind: 'records' }): void {
     try {
-      say({ kind: 'records', call, answers: partition.read(queries) });
+      reply({ kind: 'records', call, answers: partition.read(queries) });
     } catch (error) {
       const { code, message } = storeError(data.path, error);
-      say({ kind: 'read-failed', call, code, message });
+      reply({ kind: 'read-failed', call, code, message });
     }
   }
 
-  function read(call: number, look: () => readonly LedgerEntry[]): void {
+  function read(call: number, readEntries: () => readonly LedgerEntry[]): void {
     try {
-      const entries = look();
-      const answer = (): void => say({ kind: 'read', call, entries });
-      if (isSyncing) unsaid.push(answer);
+      const entries = readEntries();
+      const answer = (): void => reply({ kind: 'read', call, entries });
+      if (isSyncing) pendingReplies.push(answer);
       else answer();
     } catch (error) {
       const { code, message } = error instanceof StoreError ? error : storeError(data.path, error);
-      say({ kind: 'read-failed', call, code, message });
+      reply({ kind: 'read-failed', call, code, message });
     }
   }
 }

@@ -97,7 +97,7 @@ export function openForWriting(path: string): DatabaseSync {
 
 /** Creates the tables of a new file or migrates an older one, and throws for a newer one. Call it inside a transaction. */
 export function prepareTables(database: DatabaseSync, path: string, migrate: Migrate): void {
-  const layout = layoutOf(database, path);
+  const layout = readStoreLayout(database, path);
   if (layout === 0) database.exec(TABLES);
   else if (layout < LAYOUT) {
     if (layout === 1) migrate(database, path);
@@ -107,7 +107,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
 }
 
 /** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */
-export function layoutOf(database: DatabaseSync, path: string): number {
+export function readStoreLayout(database: DatabaseSync, path: string): number {
   const layout = Number(database.prepare('PRAGMA user_version').get()!['user_version']);
   const application = Number(database.prepare('PRAGMA application_id').get()!['application_id']);
   const tables = Number(database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
@@ -135,8 +135,8 @@ export function readRecords(
   const all = 'SELECT room, "table", key, version, value FROM record WHERE realm = ? AND host = ?';
   const rows = (only === null
     ? database.prepare(all).all(realm, host)
-    : only.flatMap(([room, table]) =>
-        database.prepare(`${all} AND room = ? AND "table" = ?`).all(realm, host, room, table),
+    : only.flatMap(([actor, table]) =>
+        database.prepare(`${all} AND room = ? AND "table" = ?`).all(realm, host, actor, table),
       )) as unknown as readonly StoredWrite[];
   return rows.toSorted(compareRecords);
 }

@@ -12,7 +12,7 @@ import { SkeinError } from '../../../core/kernel/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { localMasterKey } from '../crypto/master-key.ts';
-import { bufferOf, StreamKey } from '../crypto/stream-key.ts';
+import { asBuffer, StreamKey } from '../crypto/stream-key.ts';
 
 export const KEY_FILE = 'store.key';
 const FORMAT = 1;
@@ -35,8 +35,8 @@ interface KeyFile {
 }
 
 /** Cache of data keys, by their wrapped form. */
-const opened = new Map<string, DataKey>();
-const ofDatabase = new WeakMap<DatabaseSync, DataKey>();
+const dataKeyCache = new Map<string, DataKey>();
+const keyByConnection = new WeakMap<DatabaseSync, DataKey>();
 
 export class DataKey {
   readonly #bytes: Uint8Array;
@@ -62,7 +62,7 @@ export class DataKey {
 
   /** Decrypts bytes. Plaintext passes through, and so does tampered ciphertext, which then fails its hash check. */
   open(stored: Uint8Array): Buffer {
-    const bytes = bufferOf(stored);
+    const bytes = asBuffer(stored);
     const isSealed = BYTES_MARK.equals(bytes.subarray(0, BYTES_MARK.length));
     return (isSealed ? this.#key.open(bytes.subarray(BYTES_MARK.length), BYTES_MARK)?.plain : null) ?? bytes;
   }
@@ -109,15 +109,15 @@ function writeKeyFile(directory: string, file: KeyFile): void {
 /**
  * Returns the data key of a host's directory, or null if it is not encrypted. Throws `StoreError` if no master key unwraps it.
  */
-export function dataKeyOf(directory: string): DataKey | null {
+export function loadDataKey(directory: string): DataKey | null {
   const file = readKeyFile(directory);
   if (file === null) return null;
-  const known = opened.get(file.wrapped);
+  const known = dataKeyCache.get(file.wrapped);
   if (known !== undefined) return known;
   for (const source of [file.source, process.env['SKEIN_KEY_SOURCE'] ?? 'env:SKEIN_ENCRYPTION_KEY'])
     try {
       const bytes = localMasterKey(source).unwrap(file.wrapped);
-      if (bytes !== null) return opened.set(file.wrapped, new DataKey(bytes)).get(file.wrapped)!;
+      if (bytes !== null) return dataKeyCache.set(file.wrapped, new DataKey(bytes)).get(file.wrapped)!;
     } catch (error) {
       if (!(error instanceof SkeinError)) throw error;
     }
@@ -127,9 +127,9 @@ export function dataKeyOf(directory: string): DataKey | null {
 
 /** Creates the decrypting views on a connection, if `path` is an encrypted store. The store's tables must already exist. */
 export function decryptReads(database: DatabaseSync, path: string): void {
-  const key = basename(path) === 'store.db' ? dataKeyOf(dirname(path)) : null;
+  const key = basename(path) === 'store.db' ? loadDataKey(dirname(path)) : null;
   if (key === null) return;
-  ofDatabase.set(database, key);
+  keyByConnection.set(database, key);
   database.function('unsealed', { deterministic: true }, (stored) =>
     typeof stored === 'string'
       ? key.openText(stored)
@@ -141,21 +141,21 @@ export function decryptReads(database: DatabaseSync, path: string): void {
 }
 
 /** Encrypts bytes for storage if this connection's store is encrypted. */
-export function sealedFor(database: DatabaseSync, plain: Uint8Array): Uint8Array {
-  return ofDatabase.get(database)?.seal(plain) ?? plain;
+export function encryptForStore(database: DatabaseSync, plain: Uint8Array): Uint8Array {
+  return keyByConnection.get(database)?.seal(plain) ?? plain;
 }
 
-/** Like `sealedFor`, for a text column. */
-export function sealedTextFor<T extends Uint8Array | string>(database: DatabaseSync, plain: T): T | string {
-  return ofDatabase.get(database)?.sealText(plain) ?? plain;
+/** Like `encryptForStore`, for a text column. */
+export function encryptTextForStore<T extends Uint8Array | string>(database: DatabaseSync, plain: T): T | string {
+  return keyByConnection.get(database)?.sealText(plain) ?? plain;
 }
 
-export function openedFor(database: DatabaseSync, stored: Uint8Array): Uint8Array {
-  return ofDatabase.get(database)?.open(stored) ?? stored;
+export function decryptFromStore(database: DatabaseSync, stored: Uint8Array): Uint8Array {
+  return keyByConnection.get(database)?.open(stored) ?? stored;
 }
 
-export function openedTextFor(database: DatabaseSync, stored: string): string {
-  return ofDatabase.get(database)?.openText(stored) ?? stored;
+export function decryptTextFromStore(database: DatabaseSync, stored: string): string {
+  return keyByConnection.get(database)?.openText(stored) ?? stored;
 }
 
 function readKeyFile(directory: string): KeyFile | null {

@@ -11,8 +11,8 @@ import { type Blobs, fileBlobs } from '../blobs.ts';
 import type { StoreCipher } from '../crypto/store-cipher.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
-import { decryptReads, sealedFor, sealedTextFor } from './encryption.ts';
-import { bufferOf } from './history-blocks.ts';
+import { decryptReads, encryptForStore, encryptTextForStore } from './encryption.ts';
+import { asBuffer } from './history-blocks.ts';
 import { type Cursor, onPruneThread, rowsAfter } from './history.ts';
 import { type ErasedParts, withoutParts } from './journal-parts.ts';
 import {
@@ -27,7 +27,7 @@ import {
 import { queryStore, withSnapshot } from './reading.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from './retention.ts';
 import { changeSearchFile } from './search-file.ts';
-import { entriesOf, ownBytes, Segments } from './segment.ts';
+import { segmentEntries, copyEntry, Segments } from './segment.ts';
 import type { SqliteStore } from './sqlite-store.ts';
 
 const BUSY_MS = 30_000;
@@ -112,9 +112,9 @@ function entriesFrom(
   const found: LedgerEntry[] = [];
   for (const row of new Segments(database, owner).rows(from)) {
     if (row.first >= from + ENTRIES_PER_PAGE) return { found, next: row.first };
-    if (row.pruned || row.first + row.count <= from || !mayMatch(bufferOf(row.bodies))) continue;
-    for (const entry of entriesOf(row, owner))
-      if (entry.body !== null && mayMatch(bufferOf(entry.body))) found.push(ownBytes(entry));
+    if (row.pruned || row.first + row.count <= from || !mayMatch(asBuffer(row.bodies))) continue;
+    for (const entry of segmentEntries(row, owner))
+      if (entry.body !== null && mayMatch(asBuffer(entry.body))) found.push(copyEntry(entry));
   }
   return { found, next: null };
 }
@@ -133,8 +133,8 @@ async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: 
   transaction(database, () => {
     for (const row of [...recentRows(database, START)].flatMap((one) => erase(one) ?? []))
       updateRow!.run(
-        sealedTextFor(database, bufferOf(row.inputs).toString()),
-        sealedFor(database, row.writes),
+        encryptTextForStore(database, asBuffer(row.inputs).toString()),
+        encryptForStore(database, row.writes),
         row.incarnation,
         row.sequence,
         row.class,
@@ -148,7 +148,7 @@ async function rewriteJournal(database: DatabaseSync, parts: ErasedParts, ends: 
     transaction(database, () => {
       for (const { id } of database.prepare('SELECT id FROM archive WHERE kind IN (1, 2) AND first = ?').all(first!)) {
         const { bytes, data } = packJournalBlock(readJournalBlock(database, Number(id)).map((row) => erase(row) ?? row));
-        updateBlock!.run(bytes, sealedFor(database, data), id!);
+        updateBlock!.run(bytes, encryptForStore(database, data), id!);
       }
     });
     await nextTurn(); // oxlint-disable-line no-await-in-loop -- the host gets a turn between two blocks

@@ -4,8 +4,8 @@
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
-import { sealedFor } from './encryption.ts';
-import { bufferOf, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
+import { encryptForStore } from './encryption.ts';
+import { asBuffer, JOURNAL_BLOCK, LEDGER_BLOCK, type PackedBlock, WINDOW_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, indexBlock } from './history-index.ts';
 import {
   comparePositions,
@@ -108,16 +108,16 @@ export function dropOldestWindow(database: DatabaseSync): number {
   const { data, bytes } = packJournalBlock([...notes.values()]);
   database
     .prepare('UPDATE archive SET live = 0, bytes = ?, data = ? WHERE id = ?')
-    .run(bytes, sealedFor(database, data), oldest['id']!);
+    .run(bytes, encryptForStore(database, data), oldest['id']!);
   return Number(oldest['bytes']);
 }
 
 function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): void {
   const keys = new Set<string>();
-  const times = new Times();
+  const times = new TimeRange();
   for (const { headers, bodies } of rows) {
     addEntryKeys(headers, bodies, keys);
-    const bytes = bufferOf(headers);
+    const bytes = asBuffer(headers);
     // An entry's time is in bytes 18 to 23 of its header.
     for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) times.add(bytes.readUIntBE(at + 18, 6));
   }
@@ -129,7 +129,7 @@ function addLedgerBlock(database: DatabaseSync, rows: readonly SegmentRow[]): vo
 function addJournalBlock(database: DatabaseSync, kind: number, first: number, rows: readonly JournalRow[]): number {
   if (rows.length === 0) return 0;
   const keys = new Set<string>();
-  const times = new Times();
+  const times = new TimeRange();
   for (const row of rows) {
     try {
       const { inputs, at } = parseInputs(row);
@@ -147,23 +147,23 @@ function addJournalBlock(database: DatabaseSync, kind: number, first: number, ro
   return packed.bytes;
 }
 
-interface BlockFacts {
+interface BlockMetadata {
   readonly kind: number;
   readonly first: number;
   readonly count: number;
-  readonly times: Times;
+  readonly times: TimeRange;
   readonly keys: ReadonlySet<string>;
 }
 
-function addBlock(database: DatabaseSync, { kind, first, count, times, keys }: BlockFacts, { data, bytes }: PackedBlock): void {
+function addBlock(database: DatabaseSync, { kind, first, count, times, keys }: BlockMetadata, { data, bytes }: PackedBlock): void {
   const [from, to] = times.first <= times.last ? [times.first, times.last] : [Date.now(), Date.now()];
   const { lastInsertRowid } = database
     .prepare('INSERT INTO archive VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?)')
-    .run(kind, first, count, count, from, to, bytes, sealedFor(database, data));
+    .run(kind, first, count, count, from, to, bytes, encryptForStore(database, data));
   indexBlock(database, Number(lastInsertRowid), keys);
 }
 
-class Times {
+class TimeRange {
   first = Infinity;
   last = -Infinity;
 

@@ -7,7 +7,7 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { StoreError } from '../../../core/ports/store.ts';
-import { openedFor } from './encryption.ts';
+import { decryptFromStore } from './encryption.ts';
 
 /** Values of `archive.kind`. A window block has the journal rows that are kept only up to a size limit. */
 export const LEDGER_BLOCK = 0;
@@ -55,7 +55,7 @@ export function readBlock(database: DatabaseSync, id: number): readonly BlockRow
   // Decompress into a single chunk where possible, which avoids a second copy.
   const chunkSize = Math.min(Math.max(Number(found['bytes']) || 0, 0) + constants.Z_MIN_CHUNK, WHOLE_BYTES_MAX);
   try {
-    return unpack(zstdDecompressSync(openedFor(database, found['data'] as Uint8Array), { chunkSize }));
+    return unpack(zstdDecompressSync(decryptFromStore(database, found['data'] as Uint8Array), { chunkSize }));
   } catch (cause) {
     throw new DamagedBlockError(id, cause);
   }
@@ -78,7 +78,7 @@ export function prunedBefore(database: DatabaseSync): number {
   return hasArchive(database) ? Number(database.prepare('SELECT cutoff FROM pruning').get()?.['cutoff'] ?? 0) : 0;
 }
 
-export function bufferOf(bytes: Uint8Array): Buffer {
+export function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 

@@ -9,7 +9,7 @@ import { canonicalJson } from '../../../core/kernel/index.ts';
 import { handlerRequests } from '../../../core/ports/history.ts';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
-import { bufferOf } from './history-blocks.ts';
+import { asBuffer } from './history-blocks.ts';
 
 const RECENT = -1;
 const RECENT_ROWS_MAX = 64;
@@ -41,14 +41,14 @@ function addTransferKeys(data: unknown, keys: Set<string>): void {
 
 /** Adds the keys of ledger entries. Takes the header and body of one entry, or those of many, concatenated. */
 export function addEntryKeys(headers: Uint8Array, bodies: Uint8Array | null, keys: Set<string>): void {
-  const bytes = bufferOf(headers);
+  const bytes = asBuffer(headers);
   for (let at = 0; at + LEDGER_HEADER_BYTES <= bytes.length; at += LEDGER_HEADER_BYTES) {
     // Bytes 56 to 71 of a header are the id of the entry's cause.
     const causation = bytes.toString('hex', at + 56, at + 72);
     if (causation !== NO_ID) keys.add(causation);
   }
   if (bodies === null) return;
-  const text = bufferOf(bodies).toString();
+  const text = asBuffer(bodies).toString();
   addIds(text, keys);
   for (const letter of text.match(/"letter":"[^"\\]*(?:\\.[^"\\]*)*"/g) ?? []) keys.add(letter);
 }
@@ -63,7 +63,7 @@ export function indexBlock(database: DatabaseSync, block: number, keys: Readonly
   if (keys.size === 0) return;
   const pairs = Buffer.allocUnsafe(keys.size * PAIR_BYTES);
   let at = 0;
-  for (const key of keys) at = pairs.writeUInt32LE(block, pairs.writeUInt32LE(hashOf(key), at));
+  for (const key of keys) at = pairs.writeUInt32LE(block, pairs.writeUInt32LE(hashIndexKey(key), at));
   const insert = database.prepare('INSERT INTO archive_index VALUES (?, ?, ?)');
   insert.run(RECENT, block, pairs);
   const recent = database.prepare('SELECT count(*) AS n FROM archive_index WHERE bucket = ?').get(RECENT)!;
@@ -76,7 +76,7 @@ export function indexBlock(database: DatabaseSync, block: number, keys: Readonly
 
 /** Returns the ids of the blocks that may mention one of the keys, in ascending order. */
 export function blocksWith(database: DatabaseSync, keys: Iterable<string>): readonly number[] {
-  const hashes = new Set(Array.from(keys, hashOf));
+  const hashes = new Set(Array.from(keys, hashIndexKey));
   const blocks = new Set<number>();
   for (const bucket of new Set([RECENT, ...Array.from(hashes, (hash) => hash % BUCKETS)]))
     eachPair(database, bucket, (hash, id) => hashes.has(hash) && blocks.add(id));
@@ -125,7 +125,7 @@ function encode(numbers: readonly number[]): Uint8Array {
 }
 
 /** FNV-1a over UTF-16 code units, with the high half folded into the bucket bits. It is part of the stored format. */
-export function hashOf(key: string): number {
+export function hashIndexKey(key: string): number {
   let hash = 0x811c_9dc5;
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x0100_0193);
   return (hash ^ (hash >>> 16)) >>> 0;

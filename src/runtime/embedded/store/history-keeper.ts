@@ -12,7 +12,7 @@ import { parsePruneRecord } from './prune-record.ts';
 import type { WriteAheadLog } from './write-ahead-log.ts';
 
 export const WINDOW_BYTES_MAX: number = 256 * 1024 * 1024;
-const LOOK_EVERY_BYTES = 1024 * 1024; // committed bytes between steps, so a step delays commits by a few milliseconds
+const ARCHIVE_EVERY_BYTES = 1024 * 1024; // committed bytes between steps, so a step delays commits by a few milliseconds
 const BLOCK_BYTES_MIN = 512 * 1024; // smaller blocks compress worse
 
 export class HistoryKeeper {
@@ -22,7 +22,7 @@ export class HistoryKeeper {
   /**
    * Bytes committed since the last step. It starts at the threshold, because an earlier session may have left rows to archive.
    */
-  #written = LOOK_EVERY_BYTES;
+  #written = ARCHIVE_EVERY_BYTES;
   /** The size of the archived window. Null until it is needed. */
   #windowBytes: number | null = null;
   #hasResults: boolean;
@@ -43,13 +43,13 @@ export class HistoryKeeper {
 
   get isDue(): boolean {
     if (this.#isPaused) return false;
-    return this.#written >= LOOK_EVERY_BYTES || this.#archivesAll || this.#isWindowFull || this.#pruning !== null;
+    return this.#written >= ARCHIVE_EVERY_BYTES || this.#archivesAll || this.#isWindowFull || this.#pruning !== null;
   }
 
   /** Call after each commit. */
   wrote(bytes: number): void {
     this.#written += bytes;
-    if (this.#written >= LOOK_EVERY_BYTES) this.#isPaused = false;
+    if (this.#written >= ARCHIVE_EVERY_BYTES) this.#isPaused = false;
   }
 
   /** Call inside the transaction that appends an `erasure` entry. If it records a pruning, that replaces any unfinished one. */
@@ -98,7 +98,7 @@ export class HistoryKeeper {
 
   /** Does the most urgent piece of work, and returns roughly how many bytes it wrote. */
   #work(): number {
-    if (this.#written >= LOOK_EVERY_BYTES || this.#archivesAll) return this.#archive();
+    if (this.#written >= ARCHIVE_EVERY_BYTES || this.#archivesAll) return this.#archive();
     if (!this.#isWindowFull) return this.#pruning?.step() ?? 0;
     const dropped = dropOldestWindow(this.#database);
     this.#windowBytes = dropped === 0 ? null : this.#windowBytes! - dropped;
@@ -109,7 +109,7 @@ export class HistoryKeeper {
     const { bytes, windowBytes, more } = archiveRows(this.#database, this.#owner, this.#archivesAll ? 0 : BLOCK_BYTES_MIN);
     if (windowBytes > 0)
       this.#windowBytes = this.#windowBytes === null ? archivedWindowBytes(this.#database) : this.#windowBytes + windowBytes;
-    this.#written = more ? LOOK_EVERY_BYTES : 0;
+    this.#written = more ? ARCHIVE_EVERY_BYTES : 0;
     if (!more && this.#archivesAll) {
       if (this.#hasResults) this.#database.exec('DELETE FROM result'); // all results are now inlined in blocks
       this.#hasResults = false;

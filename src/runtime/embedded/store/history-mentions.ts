@@ -7,20 +7,20 @@ import { isId } from '../../../core/kernel/index.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import type { LedgerEntry, RecordWrite } from '../../../core/ports/index.ts';
 import type { StoreCipher } from '../crypto/store-cipher.ts';
-import { bufferOf, hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
+import { asBuffer, hasArchive, LEDGER_BLOCK } from './history-blocks.ts';
 import { addEntryKeys, addInputKeys, blocksWith } from './history-index.ts';
 import { type JournalRow, parseInputs, readJournalBlock, recentRows, START } from './journal-rows.ts';
 import { withValues } from './journal-values.ts';
 import { unpackWrites } from './packing.ts';
 import { readSegments, type SegmentRow } from './segment-blocks.ts';
-import { entriesOf, ownBytes, storedEntries } from './segment.ts';
+import { segmentEntries, copyEntry, storedEntries } from './segment.ts';
 
 const BLOCKS_PER_PAGE = 8;
 const NO_OWNER = { realm: '', host: '' };
 const TEXT_SEARCH_KEYS_MAX = 16;
 
 export interface MentionsOptions {
-  /** Lets `writesOf` read the writes of each input's commit. */
+  /** Lets `commitWrites` read the writes of each input's commit. */
   readonly withWrites?: boolean;
 }
 
@@ -73,7 +73,7 @@ export function inputsIn(
   const ids = keys.size <= TEXT_SEARCH_KEYS_MAX && [...keys].every(isId) ? [...keys] : null;
   const found: PlacedInput[] = [];
   for (const row of rows) {
-    if (ids?.some((id) => bufferOf(row.inputs).includes(id)) === false) continue;
+    if (ids?.some((id) => asBuffer(row.inputs).includes(id)) === false) continue;
     const source = options.withWrites === true ? { row } : {};
     let unpacked: readonly RecordWrite[] | undefined;
     const valueOfWrite = (index: number): string | null | undefined => {
@@ -81,7 +81,7 @@ export function inputsIn(
       return value == null || cipher == null ? value : cipher.decrypt(value);
     };
     for (const { n, ...input } of parseInputs(row).inputs)
-      if (hasAny(keys, (own) => addInputKeys(input, own)))
+      if (hasAny(keys, (mentioned) => addInputKeys(input, mentioned)))
         found.push({
           ...withValues(input, valueOfWrite),
           incarnation: row.incarnation,
@@ -94,31 +94,31 @@ export function inputsIn(
 }
 
 /** Returns the writes of the input's commit, if it was found with `withWrites`. In a cluster the values may be encrypted. */
-export function writesOf(input: PlacedInput): readonly RecordWrite[] {
-  return 'row' in input ? unpackWrites(journalRowOf(input).writes) : [];
+export function commitWrites(input: PlacedInput): readonly RecordWrite[] {
+  return 'row' in input ? unpackWrites(sourceJournalRow(input).writes) : [];
 }
 
 /** Returns the journal row of an input that was found with `withWrites`. */
-export function journalRowOf(input: PlacedInput): JournalRow {
+export function sourceJournalRow(input: PlacedInput): JournalRow {
   return (input as PlacedInput & { readonly row: JournalRow }).row;
 }
 
 function entriesIn(rows: Iterable<SegmentRow>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
   for (const row of rows)
-    if (!row.pruned && hasAny(keys, (own) => addEntryKeys(row.headers, row.bodies, own)))
-      found.push(...matchingEntries(entriesOf(row, NO_OWNER), keys));
+    if (!row.pruned && hasAny(keys, (mentioned) => addEntryKeys(row.headers, row.bodies, mentioned)))
+      found.push(...matchingEntries(segmentEntries(row, NO_OWNER), keys));
   return found;
 }
 
 export function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySet<string>): LedgerEntry[] {
   const found: LedgerEntry[] = [];
   for (const entry of entries)
-    if (hasAny(keys, (own) => addEntryKeys(entry.header, entry.body, own))) found.push(ownBytes(entry));
+    if (hasAny(keys, (mentioned) => addEntryKeys(entry.header, entry.body, mentioned))) found.push(copyEntry(entry));
   return found;
 }
 
-function hasAny(keys: ReadonlySet<string>, collect: (own: Set<string>) => void): boolean {
+function hasAny(keys: ReadonlySet<string>, collect: (mentioned: Set<string>) => void): boolean {
   const own = new Set<string>();
   collect(own);
   for (const key of own) if (keys.has(key)) return true;

@@ -8,7 +8,7 @@ import { Worker } from 'node:worker_threads';
 import type { CommitsPage, History, HistoryDone, MentionsPage, PrunePlan } from '../../../core/ports/history.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { StoreCipher } from '../crypto/store-cipher.ts';
-import { layoutOf, storeError } from './database.ts';
+import { readStoreLayout, storeError } from './database.ts';
 import { hasArchive, prunedBefore } from './history-blocks.ts';
 import { findMentions, type MentionsOptions } from './history-mentions.ts';
 import { comparePositions, groupRows, type JournalRow, parseInputs, type Position, recentRows, START } from './journal-rows.ts';
@@ -34,19 +34,19 @@ export class SqliteHistory implements History {
 
   mentions(keys: readonly string[], cursor: string | null, done: HistoryDone<MentionsPage>): void {
     this.#read(done, (database) =>
-      findMentions(database, layoutOf(database, this.#path), new Set(keys), Number(cursor ?? 0), this.#options),
+      findMentions(database, readStoreLayout(database, this.#path), new Set(keys), Number(cursor ?? 0), this.#options),
     );
   }
 
   commits(range: { readonly from: number; readonly to: number }, cursor: string | null, done: HistoryDone<CommitsPage>): void {
     this.#read(done, (database) => {
-      if (layoutOf(database, this.#path) < 2) return { commits: [], cursor: null };
+      if (readStoreLayout(database, this.#path) < 2) return { commits: [], cursor: null };
       const { rows, next } = rowsAfter(
         database,
         range,
         cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor),
       );
-      return { commits: commitsOf(rows), cursor: next && JSON.stringify(next) };
+      return { commits: rowsToCommits(rows), cursor: next && JSON.stringify(next) };
     });
   }
 
@@ -65,11 +65,11 @@ export class SqliteHistory implements History {
     );
   }
 
-  #read<T>(done: HistoryDone<T>, look: (database: DatabaseSync) => T): void {
+  #read<T>(done: HistoryDone<T>, read: (database: DatabaseSync) => T): void {
     setImmediate(() => {
       let value: T;
       try {
-        value = withSnapshot(this.#path, look);
+        value = withSnapshot(this.#path, read);
       } catch (error) {
         return done(storeError(this.#path, error), null);
       }
@@ -136,7 +136,7 @@ export function rowsAfter(
 }
 
 /** Groups journal rows into commits, each with its decoded inputs and writes. */
-export function commitsOf(rows: readonly JournalRow[], cipher?: StoreCipher | null): CommitsPage['commits'] {
+export function rowsToCommits(rows: readonly JournalRow[], cipher?: StoreCipher | null): CommitsPage['commits'] {
   const commits: JournalRow[][] = [];
   for (const row of rows) {
     if (row.sequence === 0) continue;

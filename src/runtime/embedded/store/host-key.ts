@@ -19,7 +19,7 @@ const KEY_TO_SPKI = Buffer.from('302a300506032b6570032100', 'hex');
  */
 export function signerBeside(store: string, name: string, witness = false): NoteSigner {
   const file = join(dirname(store), 'host.key');
-  const seed = existing(file) ?? fresh(file);
+  const seed = readSeed(file) ?? createSeed(file);
   const secret = createPrivateKey({ key: Buffer.concat([SEED_TO_PKCS8, seed]), format: 'der', type: 'pkcs8' });
   const publicKey = new Uint8Array(createPublicKey(secret).export({ format: 'der', type: 'spki' }).subarray(-32));
   const signer = {
@@ -29,7 +29,7 @@ export function signerBeside(store: string, name: string, witness = false): Note
     sign: (bytes: Uint8Array) => new Uint8Array(sign(null, bytes, secret)),
   };
   const line = noteKey(signer, sha256);
-  const known = keyFile(store);
+  const known = readPublicKeyFile(store);
   if (!known.split('\n').includes(line)) appendFileSync(join(dirname(store), 'host.pub'), `${line}\n`, { flush: true });
   return signer;
 }
@@ -41,11 +41,11 @@ export function readKeys(text: string): readonly NoteKey[] {
 
 /** Returns the public keys stored beside this database. */
 export function keysBeside(store: string): readonly NoteKey[] {
-  return readKeys(keyFile(store));
+  return readKeys(readPublicKeyFile(store));
 }
 
 /** Returns the text of `host.pub`, or an empty string if it does not exist. */
-export function keyFile(store: string): string {
+export function readPublicKeyFile(store: string): string {
   try {
     return readFileSync(join(dirname(store), 'host.pub'), 'utf8');
   } catch (error) {
@@ -59,7 +59,7 @@ export function verifySignature(publicKey: Uint8Array, bytes: Uint8Array, signat
   return verify(null, bytes, { key: Buffer.concat([KEY_TO_SPKI, publicKey]), format: 'der', type: 'spki' }, signature);
 }
 
-function existing(file: string): Buffer | null {
+function readSeed(file: string): Buffer | null {
   let text: string;
   try {
     text = readFileSync(file, 'utf8').trim();
@@ -74,7 +74,7 @@ function existing(file: string): Buffer | null {
   );
 }
 
-function fresh(file: string): Buffer {
+function createSeed(file: string): Buffer {
   const seed = randomBytes(32);
   writeFileSync(file, `${seed.toString('hex')}\n`, { mode: 0o600, flag: 'wx', flush: true });
   return seed;

@@ -6,10 +6,10 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import type { BlobRef, StoredWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
-import { BLOB_FIELD, blobOf } from '../../../core/protocol/stored-payload.ts';
+import { BLOB_FIELD, referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../crypto/store-cipher.ts';
-import { bufferOf } from './history-blocks.ts';
-import { digestOfLeaves, type ErasedParts, leafOf, type Part, partsOf, writeText } from './journal-parts.ts';
+import { asBuffer } from './history-blocks.ts';
+import { digestOfLeaves, type ErasedParts, hashPart, type Part, journalParts, writeText } from './journal-parts.ts';
 import { comparePositions, type JournalRow, type Position } from './journal-rows.ts';
 import { parsePruneRecord } from './prune-record.ts';
 import type { StoredEntry } from './segment.ts';
@@ -72,11 +72,11 @@ export class JournalCheck {
     const decoded = pruned ? null : decodeLedgerHeader(header);
     const commit = `${decoded?.incarnation}/${decoded?.commit}`;
     if (this.#current !== null) this.#endCommit();
-    if (decoded === null || (commit !== this.#commit && this.#isAwaitingDigest)) this.#gap();
+    if (decoded === null || (commit !== this.#commit && this.#isAwaitingDigest)) this.#markGap();
     if (decoded === null || decoded.commit === 0) return false; // commit 0 only declares a new key
     [this.#commit, this.#isAwaitingDigest] = [commit, true];
-    if (decoded.kind === 'erasure' && body !== null) this.#erasure(body, index);
-    const digests = decoded.kind === 'checkpoint' && decoded.causation === decoded.id ? objectIn(body) : {};
+    if (decoded.kind === 'erasure' && body !== null) this.#applyErasure(body, index);
+    const digests = decoded.kind === 'checkpoint' && decoded.causation === decoded.id ? parseBody(body) : {};
     if (typeof digests['journal'] !== 'string') return false;
     const { incarnation, commit: sequence, time } = decoded;
     this.#current = { ...(digests as Pick<Digests, 'journal' | 'window'>), incarnation, sequence, index, time };
@@ -91,7 +91,7 @@ export class JournalCheck {
   /** Call after the last entry. All remaining rows are then due. */
   endLedger(): void {
     if (this.#current !== null) this.#endCommit();
-    if (this.#isAwaitingDigest) this.#gap();
+    if (this.#isAwaitingDigest) this.#markGap();
   }
 
   row(row: JournalRow): void {
@@ -99,7 +99,7 @@ export class JournalCheck {
     const digests = this.#current;
     if (digests === null || comparePositions(row, digests) !== 0) {
       if (!this.#isAfterGap)
-        this.#find(digests?.index ?? this.#length, `${commitName(row)} is in the journal, but not in the ledger`);
+        this.#report(digests?.index ?? this.#length, `${commitName(row)} is in the journal, but not in the ledger`);
       return;
     }
     if (row.class === 0) digests.hasRow = true;
@@ -108,12 +108,12 @@ export class JournalCheck {
       parts === null ||
       digestOfLeaves(parts.map(({ leaf }) => leaf)) !== (row.class === 0 ? digests.journal : digests.window)
     ) {
-      this.#gap(); // otherwise every record that it wrote would be reported too
-      return this.#find(digests.index, `the inputs or writes of ${commitName(row)} were changed in the journal`);
+      this.#markGap(); // otherwise every record that it wrote would be reported too
+      return this.#report(digests.index, `the inputs or writes of ${commitName(row)} were changed in the journal`);
     }
     if (row.class === 0) this.#counts.commits += 1;
     for (const [position, part] of parts.entries())
-      if (part.content !== null) this.#take(part, digests.index);
+      if (part.content !== null) this.#applyPart(part, digests.index);
       else {
         this.#counts.erasedParts += 1;
         this.#unexplained.set([row.incarnation, row.sequence, row.class, position].join(), digests.index);
@@ -126,26 +126,26 @@ export class JournalCheck {
     const written = this.#written.get(name);
     this.#written.delete(name);
     if (written === undefined && (this.#hasGap || !this.#hasDigests)) this.#counts.uncoveredRecords += 1;
-    else if (written === undefined) this.#find(this.#length, `the record ${name} was added: no commit has written it`);
-    else if (leafOf(written.salt, writeText(record, written.at)) === written.leaf) this.#counts.records += 1;
-    else this.#find(written.index, `the record ${name} differs from what was committed`);
+    else if (written === undefined) this.#report(this.#length, `the record ${name} was added: no commit has written it`);
+    else if (hashPart(written.salt, writeText(record, written.at)) === written.leaf) this.#counts.records += 1;
+    else this.#report(written.index, `the record ${name} differs from what was committed`);
   }
 
   finish(): JournalVerdict {
-    for (const [name, { index }] of this.#written) this.#find(index, `the record ${name} was deleted without a commit`);
+    for (const [name, { index }] of this.#written) this.#report(index, `the record ${name} was deleted without a commit`);
     for (const one of this.#missing)
-      if (one.time >= this.#counts.prunedBefore) this.#find(one.index, `${commitName(one)} was deleted from the journal`);
+      if (one.time >= this.#counts.prunedBefore) this.#report(one.index, `${commitName(one)} was deleted from the journal`);
     for (const index of new Set(this.#unexplained.values()))
-      this.#find(index, 'an input or write of its commit is missing, and no entry records an erasure');
+      this.#report(index, 'an input or write of its commit is missing, and no entry records an erasure');
     return this.#counts;
   }
 
-  #take({ content, salt, leaf }: Part, index: number): void {
+  #applyPart({ content, salt, leaf }: Part, index: number): void {
     if (content === null || !('write' in content)) return;
     const { write } = content;
     if (write.value === null) return void this.#written.delete(recordName(write));
     this.#written.set(recordName(write), { salt, leaf, at: content.index, index });
-    for (const blob of blobsOfRecord(write.value)) this.blobs.set(blob.sha256, { ...blob, index });
+    for (const blob of recordBlobRefs(write.value)) this.blobs.set(blob.sha256, { ...blob, index });
   }
 
   #endCommit(): void {
@@ -162,19 +162,19 @@ export class JournalCheck {
   /**
    * Notes a gap in the history. Earlier writes may have been overwritten in it, so they no longer prove anything about records.
    */
-  #gap(): void {
+  #markGap(): void {
     if (this.#written.size > 0) this.#written.clear();
     [this.#hasGap, this.#isAfterGap, this.#isAwaitingDigest] = [true, true, false];
   }
 
-  #erasure(body: Uint8Array, index: number): void {
+  #applyErasure(body: Uint8Array, index: number): void {
     this.#counts.prunedBefore = Math.max(this.#counts.prunedBefore, parsePruneRecord(body, index)?.before ?? 0);
-    const { parts } = objectIn(body);
+    const { parts } = parseBody(body);
     for (const row of Array.isArray(parts) ? (parts as ErasedParts) : [])
       for (const position of row.slice(3)) this.#unexplained.delete([...row.slice(0, 3), position].join());
   }
 
-  #find(index: number, detail: string): void {
+  #report(index: number, detail: string): void {
     if (this.findings.length < FINDINGS_MAX)
       this.findings.push({ index, problem: 'record', detail: `entry ${index}: ${detail}` });
   }
@@ -183,25 +183,25 @@ export class JournalCheck {
 /**
  * Returns the blobs in the fields where a flow's record stores a payload. User data that only resembles a reference is ignored.
  */
-export function blobsOfRecord(text: string): BlobRef[] {
+export function recordBlobRefs(text: string): BlobRef[] {
   if (!text.includes(`"${BLOB_FIELD}":`)) return [];
   const record = JSON.parse(text) as Readonly<Record<string, Json>> & { readonly message?: { readonly data?: Json } };
   return [record, record['data'], record['value'], record['text'], record.message?.data].flatMap(
-    (one) => blobOf(one ?? null) ?? [],
+    (one) => referencedBlob(one ?? null) ?? [],
   );
 }
 
 function decodedParts(row: JournalRow, cipher: StoreCipher | null | undefined): Part[] | null {
   try {
-    return partsOf(row, cipher);
+    return journalParts(row, cipher);
   } catch {
     return null;
   }
 }
 
-function objectIn(body: Uint8Array | null): Readonly<Record<string, unknown>> {
+function parseBody(body: Uint8Array | null): Readonly<Record<string, unknown>> {
   try {
-    return Object(body && JSON.parse(bufferOf(body).toString())) as Readonly<Record<string, unknown>>;
+    return Object(body && JSON.parse(asBuffer(body).toString())) as Readonly<Record<string, unknown>>;
   } catch {
     return {};
   }

@@ -14,14 +14,14 @@ const SALT_CHARS = 24;
 const ERASED_WRITE: RecordWrite = { room: '', table: '', key: '', version: 0, value: null };
 
 /** The content of a part. An input that contains a list has one part for itself, without the list, and one for each element. */
-export type Content =
+export type JournalPartContent =
   | { readonly input: JournalInput; readonly hasList: boolean }
   | { readonly element: Readonly<Record<string, unknown>> }
   | { readonly write: RecordWrite; readonly index: number };
 
 export interface Part {
   /** Null if it was erased. */
-  readonly content: Content | null;
+  readonly content: JournalPartContent | null;
   readonly salt: string;
   /** JSON, or empty if it was erased. */
   readonly text: string;
@@ -40,7 +40,7 @@ export function digestedRow(
 ): { readonly text: string; readonly digest: string } {
   const texts: string[] = [];
   const stored = inputs.map((input) => {
-    const list = listOf(input);
+    const list = embeddedList(input);
     const head = JSON.stringify(list === null ? input : withList(input, []));
     texts.push(`{"input":${head}}`);
     if (list === null) return head;
@@ -50,18 +50,18 @@ export function digestedRow(
   });
   for (let index = 0; index < writes.length; index++) texts.push(writeText(writes[index]!, index));
   const seed = randomUUID();
-  const salts = saltsOf(seed, texts.length);
+  const salts = deriveSalts(seed, texts.length);
   return {
     text: `{"inputs":[${stored.join()}],${JSON.stringify({ ...fields, seed }).slice(1)}`,
-    digest: digestOfLeaves(texts.map((text, i) => leafOf(salts(i), text))),
+    digest: digestOfLeaves(texts.map((text, i) => hashPart(salts(i), text))),
   };
 }
 
 /** Returns the contents of the parts that are not erased, in order. `cipher` decrypts the values of the writes. */
-export function contentsOf(row: JournalRow, cipher?: StoreCipher | null, { inputs }: Inputs = parseInputs(row)): Content[] {
-  const contents: Content[] = [];
+export function partContents(row: JournalRow, cipher?: StoreCipher | null, { inputs }: Inputs = parseInputs(row)): JournalPartContent[] {
+  const contents: JournalPartContent[] = [];
   for (const input of inputs) {
-    const list = listOf(input);
+    const list = embeddedList(input);
     contents.push({ input: list === null ? input : withList(input, []), hasList: list !== null });
     for (const element of list?.elements ?? []) contents.push({ element });
   }
@@ -70,13 +70,13 @@ export function contentsOf(row: JournalRow, cipher?: StoreCipher | null, { input
 }
 
 /** Returns all parts, with erased ones in their original positions. Throws if the row cannot be decoded. */
-export function partsOf(row: JournalRow, cipher?: StoreCipher | null): Part[] {
+export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part[] {
   const parsed = parseInputs(row);
-  const contents = contentsOf(row, cipher, parsed);
-  const saltAt = parsed.salts === undefined ? saltsOf(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
+  const contents = partContents(row, cipher, parsed);
+  const saltAt = parsed.salts === undefined ? deriveSalts(parsed.seed ?? '', contents.length) : (i: number) => parsed.salts![i] ?? '';
   const parts = contents.map((content, i): Part => {
-    const [salt, text] = [saltAt(i), textOfContent(content)];
-    return { content, salt, text, leaf: leafOf(salt, text) };
+    const [salt, text] = [saltAt(i), serializeContent(content)];
+    return { content, salt, text, leaf: hashPart(salt, text) };
   });
   for (const [position, leaf] of parsed.erased ?? []) parts.splice(position, 0, { content: null, salt: '', text: '', leaf });
   return parts;
@@ -92,7 +92,7 @@ export function withoutParts(row: JournalRow, positions: readonly number[], ciph
   const writes = [...unpackWrites(row.writes)];
   const inputs: { readonly input: JournalInput; readonly list: List[number][] | null }[] = [];
   const [salts, erased]: [string[], [number, string][]] = [[], []];
-  for (const [position, { content, salt, leaf }] of partsOf(row, cipher).entries()) {
+  for (const [position, { content, salt, leaf }] of journalParts(row, cipher).entries()) {
     if (content === null || (chosen.has(position) && !('input' in content && content.hasList))) {
       erased.push([position, leaf]);
       if (content !== null && 'write' in content) writes[content.index] = ERASED_WRITE;
@@ -106,7 +106,7 @@ export function withoutParts(row: JournalRow, positions: readonly number[], ciph
   return { ...row, inputs: Buffer.from(JSON.stringify({ ...fields, inputs: kept, salts, erased })), writes: packWrites(writes) };
 }
 
-export function leafOf(salt: string, text: string): string {
+export function hashPart(salt: string, text: string): string {
   return hash('sha256', salt + text, 'base64');
 }
 
@@ -126,12 +126,12 @@ export function writeText({ room, table, key, version, value }: RecordWrite, ind
   return `{"write":${JSON.stringify([room, table, key, version, index])},"value":${value}}`;
 }
 
-function textOfContent(content: Content): string {
+function serializeContent(content: JournalPartContent): string {
   if ('write' in content) return writeText(content.write, content.index);
   return JSON.stringify('input' in content ? { input: content.input } : content);
 }
 
-function saltsOf(seed: string, count: number): (index: number) => string {
+function deriveSalts(seed: string, count: number): (index: number) => string {
   const all = createHash('shake256', { outputLength: (count * SALT_CHARS * 3) / 4 })
     .update(seed)
     .digest('base64');
@@ -139,7 +139,7 @@ function saltsOf(seed: string, count: number): (index: number) => string {
 }
 
 /** Returns the list in an input that concerns several messages, or null for any other input. */
-function listOf({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
+function embeddedList({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
   if (input.kind === 'local') return { name: 'requests', elements: input.requests as unknown as List };
   if (input.kind === 'records') return { name: 'records', elements: input.records as unknown as List };
   if (input.kind !== 'message' || input.envelope.type !== 'flow.intent.transfer.v1') return null;
@@ -148,7 +148,7 @@ function listOf({ input }: JournalInput): { readonly name: string; readonly elem
 
 function withList(one: JournalInput, elements: List): JournalInput {
   const { input } = one;
-  const list = { [listOf(one)!.name]: elements };
+  const list = { [embeddedList(one)!.name]: elements };
   if (input.kind !== 'message') return { ...one, input: { ...input, ...list } };
   return { ...one, input: { ...input, envelope: { ...input.envelope, data: { ...(input.envelope.data as object), ...list } } } };
 }

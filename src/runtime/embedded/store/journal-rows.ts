@@ -5,8 +5,8 @@
 import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
-import { bufferOf, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
-import { openedTextFor } from './encryption.ts';
+import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
+import { decryptTextFromStore } from './encryption.ts';
 
 /** Sequence 0 describes the opening of the store. Class 0 is kept, and classes 1 and 2 are dropped beyond a size limit. */
 export interface JournalRow {
@@ -40,7 +40,7 @@ export function comparePositions(a: Position, b: Position): number {
 }
 
 export function parseInputs({ sequence, inputs }: JournalRow): Inputs {
-  return sequence === 0 ? { inputs: [] } : (JSON.parse(bufferOf(inputs).toString()) as Inputs);
+  return sequence === 0 ? { inputs: [] } : (JSON.parse(asBuffer(inputs).toString()) as Inputs);
 }
 
 export function* journalRows(database: DatabaseSync): Generator<JournalRow> {
@@ -74,13 +74,13 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
   if (results === null) return yield* rows;
   const inline = (reference: string, digest: string): string => {
     const stored = results.get(Buffer.from(digest, 'hex'))?.['value'];
-    const value = typeof stored === 'string' ? openedTextFor(database, stored) : null;
+    const value = typeof stored === 'string' ? decryptTextFromStore(database, stored) : null;
     return typeof value === 'string' && hash('sha256', value) === digest
       ? `"outcome":{"status":"done","value":${value}}`
       : reference;
   };
   for (const row of rows)
-    yield { ...row, inputs: Buffer.from(bufferOf(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
+    yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
 }
 
 /** Layout 3 kept long results in a separate table, and referred to them in this form. */

@@ -9,14 +9,14 @@ import type {
   Commit,
   JournalClass,
   JournaledCommit,
-  JournaledLife,
+  JournaledIncarnation,
   JournalInput,
   LedgerDraft,
   RecordWrite,
   StoredWrite,
 } from '../../../core/ports/index.ts';
-import { type HostRow, layoutOf } from './database.ts';
-import { sealedTextFor } from './encryption.ts';
+import { type HostRow, readStoreLayout } from './database.ts';
+import { encryptTextForStore } from './encryption.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { digestedRow, digestId } from './journal-parts.ts';
 import { type Inputs, type JournalRow, journalRows, parseInputs } from './journal-rows.ts';
@@ -55,9 +55,9 @@ export class PendingInputs {
   #n = 0;
 
   add(input: JournalInput, keep: JournalClass): void {
-    const of = input.input;
+    const payload = input.input;
     if (keep === 'none' || this.#full.length + this.#window.length >= PENDING_MAX) {
-      const name = of.kind === 'message' ? of.envelope.type : of.kind;
+      const name = payload.kind === 'message' ? payload.envelope.type : payload.kind;
       this.#skipped[name] = (this.#skipped[name] ?? 0) + 1;
       return;
     }
@@ -120,7 +120,7 @@ export function noteOpening(database: DatabaseSync, before: HostRow): void {
       : { follows: [before.incarnation, before.commit_sequence] };
   database
     .prepare(`INSERT INTO main.journal VALUES (?, ?, ?, 0, 0, ?, x'')`)
-    .run(before.realm, before.host, before.incarnation + 1, sealedTextFor(database, JSON.stringify(opening)));
+    .run(before.realm, before.host, before.incarnation + 1, encryptTextForStore(database, JSON.stringify(opening)));
 }
 
 function copyRecords(database: DatabaseSync): Opening {
@@ -136,26 +136,26 @@ function copyRecords(database: DatabaseSync): Opening {
 }
 
 /** Reads the journal of every incarnation, oldest first. Throws `StoreError` if the file cannot be read. */
-export function readJournal(path: string): readonly JournaledLife[] {
+export function readJournal(path: string): readonly JournaledIncarnation[] {
   return withSnapshot(path, (database) =>
-    layoutOf(database, path) < 2 ? [] : livesOf(journalRows(database), prunedBefore(database)),
+    readStoreLayout(database, path) < 2 ? [] : groupByIncarnation(journalRows(database), prunedBefore(database)),
   );
 }
 
 /** Groups ordered rows by incarnation. `pruned` is the time before which history was pruned, or 0. */
-export function livesOf(rows: Iterable<JournalRow>, pruned: number): readonly JournaledLife[] {
-  const lives = new Map<number, Life>();
+export function groupByIncarnation(rows: Iterable<JournalRow>, pruned: number): readonly JournaledIncarnation[] {
+  const lives = new Map<number, IncarnationJournal>();
   for (const row of rows) {
     let life = lives.get(row.incarnation);
-    if (life === undefined) lives.set(row.incarnation, (life = new Life(row.incarnation)));
+    if (life === undefined) lives.set(row.incarnation, (life = new IncarnationJournal(row.incarnation)));
     life.take(row);
   }
-  const read: JournaledLife[] = [];
+  const read: JournaledIncarnation[] = [];
   for (const life of lives.values()) read.push(life.read(read.at(-1), pruned));
   return read;
 }
 
-class Life {
+class IncarnationJournal {
   readonly #incarnation: number;
   readonly #commits: { sequence: number; inputs: Inputs['inputs'][number][]; writes: RecordWrite[] }[] = [];
   readonly #gaps: string[] = [];
@@ -183,7 +183,7 @@ class Life {
     commit.writes = commit.writes.concat(writes);
   }
 
-  read(previous: JournaledLife | undefined, pruned: number): JournaledLife {
+  read(previous: JournaledIncarnation | undefined, pruned: number): JournaledIncarnation {
     const commits: readonly JournaledCommit[] = this.#commits.map(({ sequence, inputs, writes }) => ({
       sequence,
       inputs: inputs
@@ -211,23 +211,23 @@ class Life {
 
 /** Reconstructs the records at the end of an incarnation. Returns null unless the journal has all of its writes. */
 function recordsLeftBy(
-  life: JournaledLife | undefined,
+  life: JournaledIncarnation | undefined,
   [incarnation, sequence]: NonNullable<Opening['follows']>,
 ): readonly StoredWrite[] | null {
   if (life === undefined || life.records === null) return null;
   const isSame = life.incarnation === incarnation || incarnation >= RESTORED_INCARNATION_MIN;
   if (!isSame || life.commits.length !== sequence || (life.commits.at(-1)?.sequence ?? 0) !== sequence) return null;
-  const state = new Map(life.records.map((record) => [nameOf(record), record]));
+  const state = new Map(life.records.map((record) => [recordPath(record), record]));
   for (const { writes } of life.commits)
     for (const write of writes) {
-      if (write.value === null) state.delete(nameOf(write));
-      else state.set(nameOf(write), write as StoredWrite);
+      if (write.value === null) state.delete(recordPath(write));
+      else state.set(recordPath(write), write as StoredWrite);
     }
   return sorted([...state.values()]);
 }
 
-const nameOf = ({ room, table, key }: RecordWrite): string => `${room}\u0000${table}\u0000${key}`;
+const recordPath = ({ room, table, key }: RecordWrite): string => `${room}\u0000${table}\u0000${key}`;
 
 function sorted(records: readonly StoredWrite[]): readonly StoredWrite[] {
-  return records.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : 1));
+  return records.toSorted((a, b) => (recordPath(a) < recordPath(b) ? -1 : 1));
 }

@@ -8,25 +8,25 @@
  */
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
-import { concat, equalBytes, hex, messageOf, type Millis } from '../../../core/kernel/index.ts';
+import { concat, equalBytes, hex, errorMessage, type Millis } from '../../../core/kernel/index.ts';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import type { KeyRow, NoteKey, OpenedNote } from '../../../core/protocol/index.ts';
 import { noteKey, openNote, parseNote, splitNotes } from '../../../core/protocol/checkpoint.ts';
 import { KeyHistory } from '../../../core/protocol/key-history.ts';
 import {
-  erasedBy,
+  erasedIndexes,
   LEDGER_CHAIN_START,
   LEDGER_HEADER_BYTES,
   LEDGER_KINDS,
   ledgerChain,
-  ledgerLeafOfHash,
+  ledgerLeafFromHash,
 } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';
 import { readBlobSync } from '../blobs.ts';
 import { CheckpointCheck, type DueCheckpoint } from './checkpoint-check.ts';
-import { type HostRow, LAYOUT, layoutOf } from './database.ts';
+import { type HostRow, LAYOUT, readStoreLayout } from './database.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
-import { keyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
+import { readPublicKeyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
 import { parsePruneRecord, Ranges } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
@@ -100,18 +100,18 @@ const primitives = nodeCrypto(() => {
 });
 const FINDINGS_MAX = 100; // enough to show a pattern; the first one matters most
 
-export type Find = (index: number, problem: LedgerFinding['problem'], detail: string) => void;
+export type ReportFinding = (index: number, problem: LedgerFinding['problem'], detail: string) => void;
 
 /** The checks that need only the entries in order, independent of where they are stored. */
 export class EntryCheck {
   readonly #findings: LedgerFinding[] = [];
-  readonly find: Find = (index, problem, detail) => {
+  readonly find: ReportFinding = (index, problem, detail) => {
     if (this.#findings.length < FINDINGS_MAX) this.#findings.push({ index, problem, detail: `entry ${index}: ${detail}` });
   };
-  readonly #order = new Order(this.find);
-  readonly #tree = new Tree(this.find);
-  readonly #erasures = new Erasures();
-  readonly #prunings = new Prunings();
+  readonly #order = new OrderCheck(this.find);
+  readonly #tree = new TreeCheck(this.find);
+  readonly #erasures = new ErasureCheck();
+  readonly #prunings = new PruningCheck();
   readonly #members = new KeyHistory(primitives);
 
   get length(): number {
@@ -131,11 +131,11 @@ export class EntryCheck {
     this.#order.next(row);
     this.#prunings.next(row);
     if (!row.pruned) this.#erasures.next(row);
-    const wrong = row.pruned ? null : wrongBytes(row);
-    if (wrong !== null) this.find(row.index, 'changed', wrong);
-    this.#tree.next(row, wrong === null);
+    const defect = row.pruned ? null : findEntryDefect(row);
+    if (defect !== null) this.find(row.index, 'changed', defect);
+    this.#tree.next(row, defect === null);
     if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
-      const refused = this.#members.next(row.body, Number(viewOf(row.header).getBigUint64(16)));
+      const refused = this.#members.next(row.body, Number(asDataView(row.header).getBigUint64(16)));
       if (refused !== null) this.find(row.index, 'membership', refused);
     }
   }
@@ -171,10 +171,10 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
     const owner = database.prepare('SELECT * FROM host').get() as unknown as
       | (HostRow & { ledger_chain?: Uint8Array })
       | undefined;
-    const notes = new Notes(database, path, owner, { ...options, seen }, find);
+    const notes = new CheckpointNotesCheck(database, path, owner, { ...options, seen }, find);
     const checkpoints = new CheckpointCheck(notes.due, find);
     const onDamage = ({ message }: Error): void => find(check.length, 'changed', message);
-    for (const row of storedEntries(database, layoutOf(database, path), { onDamage })) {
+    for (const row of storedEntries(database, readStoreLayout(database, path), { onDamage })) {
       if (row.realm !== owner?.realm || row.host !== owner.host) {
         find(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
         continue;
@@ -195,7 +195,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
       signed: checkpoints.signed,
       witnessed: notes.witnessed,
     };
-    const hasDigests = owner?.realm === DIGESTED_REALM && layoutOf(database, path) >= 4;
+    const hasDigests = owner?.realm === DIGESTED_REALM && readStoreLayout(database, path) >= 4;
     return verdict.sound && hasDigests ? withJournal(verdict, checkJournal(database, path)) : verdict;
   });
 }
@@ -229,17 +229,17 @@ function checkJournal(database: DatabaseSync, path: string): JournalCheck {
     try {
       readBlobSync(join(dirname(path), 'blobs'), blob);
     } catch (error) {
-      check.findings.push({ index, problem: 'blob', detail: `entry ${index}: ${messageOf(error)}` });
+      check.findings.push({ index, problem: 'blob', detail: `entry ${index}: ${errorMessage(error)}` });
     }
   return check;
 }
 
 /** Checks one entry for internal consistency. Returns a description of the problem, or null. */
-export function wrongBytes({ realm, host, header, body, bodyHash, leaf, misfit }: Omit<StoredEntry, 'chain'>): string | null {
+export function findEntryDefect({ realm, host, header, body, bodyHash, leaf, misfit }: Omit<StoredEntry, 'chain'>): string | null {
   if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
-  if (!equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
+  if (!equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
   if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
-  if (body !== null && viewOf(header).getUint32(4) !== body.length) return 'its body length does not match its header';
+  if (body !== null && asDataView(header).getUint32(4) !== body.length) return 'its body length does not match its header';
   if (!KINDS.has(header[1]!)) return `its kind ${header[1]} does not exist`;
   if (misfit !== null) return misfit;
   if (hex(header.subarray(72, 78)) !== host) return 'its header names another host';
@@ -249,31 +249,31 @@ export function wrongBytes({ realm, host, header, body, bodyHash, leaf, misfit }
 
 const KINDS: ReadonlySet<number> = new Set(Object.values(LEDGER_KINDS));
 
-function viewOf(header: Uint8Array): DataView {
+function asDataView(header: Uint8Array): DataView {
   return new DataView(header.buffer, header.byteOffset, header.byteLength);
 }
 
 /** Checks the Merkle nodes, or the hash chain in layout 1. A change is reported once, not for every later entry. */
-class Tree {
-  readonly #find: Find;
+class TreeCheck {
+  readonly #report: ReportFinding;
   readonly range: MerkleRange = new MerkleRange(sha256);
   #chain: Uint8Array = LEDGER_CHAIN_START;
-  #holds = true;
+  #nodesMatch = true;
 
-  constructor(find: Find) {
-    this.#find = find;
+  constructor(find: ReportFinding) {
+    this.#report = find;
   }
 
   next({ index, leaf, nodes, chain }: StoredEntry, sound: boolean): void {
     const completed = this.range.append(leaf);
-    if (chain === null && this.#holds && !equalBytes(concat(...completed), nodes)) {
-      this.#holds = false;
+    if (chain === null && this.#nodesMatch && !equalBytes(concat(...completed), nodes)) {
+      this.#nodesMatch = false;
       if (sound)
-        this.#find(index, 'changed', 'its Merkle nodes do not match its leaves: this entry or an earlier one was replaced');
+        this.#report(index, 'changed', 'its Merkle nodes do not match its leaves: this entry or an earlier one was replaced');
     }
     if (chain === null) return;
     if (sound && !equalBytes(ledgerChain(this.#chain, leaf, sha256), chain))
-      this.#find(index, 'changed', 'does not continue the hash chain: this entry or the previous one was replaced');
+      this.#report(index, 'changed', 'does not continue the hash chain: this entry or the previous one was replaced');
     this.#chain = chain;
   }
 
@@ -283,8 +283,8 @@ class Tree {
 }
 
 /** Checks that checkpoints are signed by a known key, and that none is missing where one was due. */
-class Notes {
-  readonly #find: Find;
+class CheckpointNotesCheck {
+  readonly #report: ReportFinding;
   readonly #keys: readonly NoteKey[];
   readonly #origin: string | null;
   readonly due: DueCheckpoint[] = [];
@@ -299,144 +299,144 @@ class Notes {
     path: string,
     owner: HostRow | undefined,
     options: VerifyOptions & { readonly seen: WitnessReading | null },
-    find: Find,
+    find: ReportFinding,
   ) {
     const { keys, against, witness, name, seen } = options;
-    this.#find = find;
-    this.#layout = layoutOf(database, path);
+    this.#report = find;
+    this.#layout = readStoreLayout(database, path);
     this.#origin = owner === undefined ? null : ledgerOrigin(owner.realm, owner.host);
-    this.#keys = readKeys(keys ?? keyFile(path));
+    this.#keys = readKeys(keys ?? readPublicKeyFile(path));
     if (this.#layout > 1) {
       const rows = database.prepare('SELECT size, note FROM checkpoint ORDER BY size').all();
       for (const { size, note } of rows as unknown as readonly { size: number; note: string }[])
-        this.#take(note, `the checkpoint at ${size}`, size);
+        this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
     }
-    if (against !== undefined) this.#compare(splitNotes(against));
-    if (witness !== undefined) this.#askWitness(witness, seen, name);
+    if (against !== undefined) this.#addSavedCheckpoint(splitNotes(against));
+    if (witness !== undefined) this.#checkWitness(witness, seen, name);
   }
 
   /** Picks this ledger's checkpoint from the saved ones, which may cover a whole fleet. */
-  #compare(kept: readonly string[]): void {
+  #addSavedCheckpoint(kept: readonly string[]): void {
     const own = kept.find((note) => note.startsWith(`${this.#origin}\n`)) ?? (kept.length > 1 ? null : (kept[0] ?? ''));
-    if (own !== null) this.#take(own, 'the saved checkpoint', null);
-    else this.#find(0, 'unnamed', 'the saved checkpoint does not cover this ledger');
+    if (own !== null) this.#addCheckpoint(own, 'the saved checkpoint', null);
+    else this.#report(0, 'unnamed', 'the saved checkpoint does not cover this ledger');
   }
 
   /** Compares the ledger with the witness's last countersigned checkpoint, and reports histories that the witness rejected. */
-  #askWitness(path: string, reading: WitnessReading | null, name: string | undefined): void {
+  #checkWitness(path: string, reading: WitnessReading | null, name: string | undefined): void {
     const known = reading?.logs.find(({ origin }) => origin === this.#origin);
-    const there = reading?.logs.filter((log) => log.name === name) ?? [];
-    if (there.length > 0 && there.every(({ origin }) => origin !== this.#origin))
-      this.#find(0, 'foreign', `belongs to ${this.#origin}, but the witness knows ${name} as ${there[0]!.origin}`);
+    const sameName = reading?.logs.filter((log) => log.name === name) ?? [];
+    if (sameName.length > 0 && sameName.every(({ origin }) => origin !== this.#origin))
+      this.#report(0, 'foreign', `belongs to ${this.#origin}, but the witness knows ${name} as ${sameName[0]!.origin}`);
     for (const { detail } of reading?.splits.filter(({ origin }) => origin === this.#origin) ?? [])
-      this.#find(0, 'checkpoint', `the witness saw a different history of this ledger: ${detail}`);
+      this.#report(0, 'checkpoint', `the witness saw a different history of this ledger: ${detail}`);
     if (known !== undefined) {
-      const opened = this.#take(known.note, 'the checkpoint that the witness countersigned', null, keysBeside(path));
+      const opened = this.#addCheckpoint(known.note, 'the checkpoint that the witness countersigned', null, keysBeside(path));
       const seen = opened?.witnesses[0];
       if (opened === null) return;
-      if (seen === undefined) this.#find(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
+      if (seen === undefined) this.#report(0, 'checkpoint', 'the checkpoint that the witness keeps has no valid countersignature');
       else this.witnessed = { by: seen.name, size: opened.checkpoint.size, at: seen.at };
     } else if (this.#countersigned) {
       // The witness first saw it during this check.
       if (readWitness(path)?.logs.some(({ origin }) => origin === this.#origin) === true) return;
-      this.#find(0, 'dropped', `the ledger was countersigned, but ${path} has no record of it: restore that file`);
+      this.#report(0, 'dropped', `the ledger was countersigned, but ${path} has no record of it: restore that file`);
     }
   }
 
-  #take(note: string, what: string, size: number | null, witnesses: readonly NoteKey[] = []): (OpenedNote & { ok: true }) | null {
+  #addCheckpoint(note: string, what: string, size: number | null, witnesses: readonly NoteKey[] = []): (OpenedNote & { ok: true }) | null {
     const opened = openNote(note, [...this.#keys, ...witnesses], verifySignature, sha256);
     if (size !== null) this.#sizes.add(size);
-    if (!opened.ok) return this.#wrong(size, `${what}: ${opened.detail}`);
+    if (!opened.ok) return this.#reportCheckpoint(size, `${what}: ${opened.detail}`);
     const { checkpoint } = opened;
     if (checkpoint.origin !== this.#origin)
-      return this.#wrong(size, `${what} belongs to ${checkpoint.origin}, but this ledger is ${this.#origin}`);
+      return this.#reportCheckpoint(size, `${what} belongs to ${checkpoint.origin}, but this ledger is ${this.#origin}`);
     if (size !== null && checkpoint.size !== size)
-      return this.#wrong(size, `${what} is stored at the wrong position: it signs ${checkpoint.size} entries`);
+      return this.#reportCheckpoint(size, `${what} is stored at the wrong position: it signs ${checkpoint.size} entries`);
     this.due.push({ size: checkpoint.size, root: checkpoint.root, note, what, key: noteKey(opened.key, sha256) });
     this.#countersigned ||= size !== null && parseNote(note)!.signatures.some(({ name }) => name === WITNESS_NAME);
     return opened;
   }
 
-  #wrong(size: number | null, detail: string): null {
-    this.#find(size ?? 0, 'checkpoint', detail);
+  #reportCheckpoint(size: number | null, detail: string): null {
+    this.#report(size ?? 0, 'checkpoint', detail);
     return null;
   }
 
   finish(length: number, owner: HostRow | undefined): void {
     if (this.#layout < 2 || owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)
-      if (!this.#sizes.has(size)) this.#find(size, 'dropped', `the checkpoint at ${size} is missing`);
+      if (!this.#sizes.has(size)) this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
     if (owner.instance === null && length > 0 && !this.#sizes.has(length))
-      this.#find(length, 'dropped', `the checkpoint at ${length}, signed when the host closed, is missing`);
+      this.#report(length, 'dropped', `the checkpoint at ${length}, signed when the host closed, is missing`);
   }
 }
 
 /** Checks that every missing body is accounted for by an erasure entry. */
-class Erasures {
-  readonly #gone: number[] = [];
-  readonly #by = new Map<number, number>();
+class ErasureCheck {
+  readonly #missing: number[] = [];
+  readonly #erasedBy = new Map<number, number>();
 
   next({ index, header, body }: StoredEntry): void {
-    if (body === null) this.#gone.push(index);
-    else if (header[1] === LEDGER_KINDS.erasure) for (const one of erasedBy(body, index)) this.#by.set(one, index);
+    if (body === null) this.#missing.push(index);
+    else if (header[1] === LEDGER_KINDS.erasure) for (const one of erasedIndexes(body, index)) this.#erasedBy.set(one, index);
   }
 
-  finish(find: Find): Pick<LedgerVerdict, 'erased' | 'erasures'> {
-    const erased = this.#gone.filter((index) => this.#by.has(index));
-    for (const index of this.#gone)
-      if (!this.#by.has(index)) find(index, 'dropped', 'its body is missing, and no entry records an erasure');
-    const erasures = erased.slice(0, FINDINGS_MAX).map((index) => `entry ${index}: body erased by entry ${this.#by.get(index)}`);
+  finish(find: ReportFinding): Pick<LedgerVerdict, 'erased' | 'erasures'> {
+    const erased = this.#missing.filter((index) => this.#erasedBy.has(index));
+    for (const index of this.#missing)
+      if (!this.#erasedBy.has(index)) find(index, 'dropped', 'its body is missing, and no entry records an erasure');
+    const erasures = erased.slice(0, FINDINGS_MAX).map((index) => `entry ${index}: body erased by entry ${this.#erasedBy.get(index)}`);
     return { erased: erased.length, erasures };
   }
 }
 
 /** Checks that every entry reduced to its leaf hash is in a range that a later entry records as pruned. */
-class Prunings {
-  readonly #gone: [from: number, to: number][] = [];
+class PruningCheck {
+  readonly #missing: [from: number, to: number][] = [];
   readonly #recorded: (readonly [from: number, to: number])[] = [];
 
   next({ index, header, body, pruned }: StoredEntry): void {
-    const last = this.#gone.at(-1);
+    const last = this.#missing.at(-1);
     if (pruned && last?.[1] === index) last[1] += 1;
-    else if (pruned) this.#gone.push([index, index + 1]);
+    else if (pruned) this.#missing.push([index, index + 1]);
     else if (header[1] === LEDGER_KINDS.erasure && body !== null)
       this.#recorded.push(...(parsePruneRecord(body, index)?.pruned ?? []));
   }
 
-  finish(find: Find): number {
+  finish(find: ReportFinding): number {
     const recorded = new Ranges(this.#recorded);
-    for (const [from, to] of this.#gone) {
+    for (const [from, to] of this.#missing) {
       const index = recorded.firstOutside(from);
       if (index < to) find(index, 'dropped', 'only its hash is left, and no entry records that it was pruned');
     }
-    return this.#gone.reduce((sum, [from, to]) => sum + to - from, 0);
+    return this.#missing.reduce((sum, [from, to]) => sum + to - from, 0);
   }
 }
 
 /** Checks that indexes have no gaps, that each header names its own index, and that commits and incarnations never decrease. */
-class Order {
-  readonly #find: Find;
+class OrderCheck {
+  readonly #report: ReportFinding;
   #incarnation = 0;
   #commit = 0;
   length = 0;
 
-  constructor(find: Find) {
-    this.#find = find;
+  constructor(find: ReportFinding) {
+    this.#report = find;
   }
 
   next({ index, header }: StoredEntry): void {
     if (index !== this.length) {
-      this.#find(this.length, 'dropped', index === this.length + 1 ? 'is missing' : `is missing, up to entry ${index - 1}`);
+      this.#report(this.length, 'dropped', index === this.length + 1 ? 'is missing' : `is missing, up to entry ${index - 1}`);
     }
     this.length = index + 1;
     if (header.length !== LEDGER_HEADER_BYTES) return;
-    const view = viewOf(header);
+    const view = asDataView(header);
     const named = Number(view.getBigUint64(8));
-    if (named !== index) this.#find(index, 'reordered', `was written as entry ${named}`);
+    if (named !== index) this.#report(index, 'reordered', `was written as entry ${named}`);
     const incarnation = view.getUint32(32);
     const commit = Number(view.getBigUint64(24));
     if (incarnation < this.#incarnation || (incarnation === this.#incarnation && commit < this.#commit)) {
-      this.#find(index, 'reordered', 'comes from an earlier commit than the entry before it');
+      this.#report(index, 'reordered', 'comes from an earlier commit than the entry before it');
     }
     this.#incarnation = incarnation;
     this.#commit = commit;

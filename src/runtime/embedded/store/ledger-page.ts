@@ -5,11 +5,11 @@ import { fromUtf8, hex } from '../../../core/kernel/index.ts';
 import type { LedgerKind } from '../../../core/protocol/index.ts';
 import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
-import { layoutOf } from './database.ts';
+import { readStoreLayout } from './database.ts';
 import { letterKey } from './history-index.ts';
 import { entriesMentioning } from './history-mentions.ts';
 import { withSnapshot } from './reading.ts';
-import { ownBytes, storedEntries } from './segment.ts';
+import { copyEntry, storedEntries } from './segment.ts';
 
 export interface LedgerLine {
   readonly index: number;
@@ -33,34 +33,34 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
   return withSnapshot(path, (database) => {
     const kinds: Partial<Record<LedgerKind, number>> = {};
     let last: LedgerEntry[] = [];
-    for (const entry of storedEntries(database, layoutOf(database, path))) {
+    for (const entry of storedEntries(database, readStoreLayout(database, path))) {
       const name = NAMES.get(entry.header[1] ?? 0);
       if (name === undefined) continue; // a damaged entry, which `verifyLedger` reports
       kinds[name] = (kinds[name] ?? 0) + 1;
       if (name === 'activity.intent' || name === 'activity.outcome') continue;
-      last.push(ownBytes(entry));
+      last.push(copyEntry(entry));
       if (last.length === linesMax * 2) last = last.slice(-linesMax);
     }
-    return { kinds, lines: last.slice(-linesMax).flatMap(lineOf) };
+    return { kinds, lines: last.slice(-linesMax).flatMap(toLedgerLine) };
   });
 }
 
 /** Returns the body of the latest ledger entry that recorded this dead letter, or null if there is none. Throws `StoreError`. */
-export function readBurial(path: string, letter: string): LedgerLine['body'] {
+export function readDeadLetterEntry(path: string, letter: string): LedgerLine['body'] {
   return withSnapshot(path, (database) => {
-    const lines = entriesMentioning(database, letterKey(letter)).flatMap(lineOf);
+    const lines = entriesMentioning(database, letterKey(letter)).flatMap(toLedgerLine);
     return lines.findLast(({ body }) => body?.['letter'] === letter && body['sha256'] !== undefined)?.body ?? null;
   });
 }
 
-function lineOf({ index, header, leaf, body }: LedgerEntry): LedgerLine[] {
+function toLedgerLine({ index, header, leaf, body }: LedgerEntry): LedgerLine[] {
   const kind = NAMES.get(header[1] ?? 0);
   if (kind === undefined || header.length < 24) return []; // a damaged entry
   const at = Number(new DataView(header.buffer, header.byteOffset, header.byteLength).getBigUint64(16));
-  return [{ index, kind, at, leaf: hex(leaf), body: objectOf(body) }];
+  return [{ index, kind, at, leaf: hex(leaf), body: parseBody(body) }];
 }
 
-function objectOf(body: Uint8Array | null): LedgerLine['body'] {
+function parseBody(body: Uint8Array | null): LedgerLine['body'] {
   if (body === null) return null;
   try {
     const value: unknown = JSON.parse(fromUtf8(body));

@@ -6,30 +6,30 @@ import { openNote } from '../../../core/protocol/checkpoint.ts';
 import { ledgerNodes } from '../../../core/protocol/ledger.ts';
 import { checkInclusion, inclusionPath } from '../../../core/structures/merkle.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { type HostRow, layoutOf } from './database.ts';
-import { keyFile, readKeys, verifySignature } from './host-key.ts';
-import { verifyLedger, wrongBytes } from './ledger-check.ts';
-import { signedBeyond } from './proof.ts';
+import { type HostRow, readStoreLayout } from './database.ts';
+import { readPublicKeyFile, readKeys, verifySignature } from './host-key.ts';
+import { verifyLedger, findEntryDefect } from './ledger-check.ts';
+import { latestCheckpointCovering } from './proof.ts';
 import { SEGMENT_ENTRIES_MAX, Segments } from './segment.ts';
 
 /**
  * Returns a description of each problem. Entries that no checkpoint covers yet are checked against the root of the last commit.
  */
 export function checkEntries(database: DatabaseSync, path: string, indexes: readonly number[]): readonly string[] {
-  if (layoutOf(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
+  if (readStoreLayout(database, path) < 2) return verifyLedger(path).findings.map(({ detail }) => detail);
   const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
-  const newest = signedBeyond(database, owner, 0);
-  const opened = newest === null ? null : openNote(newest.note, readKeys(keyFile(path)), verifySignature, sha256);
+  const newest = latestCheckpointCovering(database, owner, 0);
+  const opened = newest === null ? null : openNote(newest.note, readKeys(readPublicKeyFile(path)), verifySignature, sha256);
   if (opened?.ok === false) return [`the checkpoint at ${newest!.size}: ${opened.detail}`];
   const segments = new Segments(database, owner);
   const nodes = ledgerNodes((index) => segments.place(index) ?? { leaf: new Uint8Array(32), nodes: new Uint8Array(0) });
   let read: readonly LedgerEntry[] = [];
-  const problemOf = (index: number): string | null => {
+  const checkEntry = (index: number): string | null => {
     if (!read.some((one) => one.index === index)) read = segments.entries(index, SEGMENT_ENTRIES_MAX);
     const entry = read.find((one) => one.index === index);
     if (entry === undefined) return segments.place(index) === null ? 'is missing' : null; // pruned meanwhile
-    const wrong = wrongBytes({ ...entry, realm: owner.realm, host: owner.host, misfit: null });
-    if (wrong !== null) return wrong;
+    const defect = findEntryDefect({ ...entry, realm: owner.realm, host: owner.host, misfit: null });
+    if (defect !== null) return defect;
     const isSigned = opened !== null && index < opened.checkpoint.size;
     const { size, root } = isSigned ? opened.checkpoint : { size: owner.ledger_length, root: owner.ledger_root };
     try {
@@ -43,7 +43,7 @@ export function checkEntries(database: DatabaseSync, path: string, indexes: read
   return indexes
     .toSorted((a, b) => a - b)
     .flatMap((index) => {
-      const problem = problemOf(index);
+      const problem = checkEntry(index);
       return problem === null ? [] : [`entry ${index}: ${problem}`];
     });
 }

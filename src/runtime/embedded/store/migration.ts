@@ -6,13 +6,13 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { equalBytes } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import { LEDGER_CHAIN_START, ledgerChain, ledgerLeafOfHash } from '../../../core/protocol/ledger.ts';
+import { LEDGER_CHAIN_START, ledgerChain, ledgerLeafFromHash } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';
 import { ADDED_IN_2 } from './database.ts';
 import { SegmentWriter, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
-interface End {
+interface LedgerTail {
   readonly realm: string;
   readonly host: string;
   readonly ledger_length: number;
@@ -29,7 +29,7 @@ export function migrateLedger(
   log: { readonly every: number; readonly reached: (range: MerkleRange) => void },
 ): void {
   database.exec(ADDED_IN_2);
-  const end = database.prepare('SELECT realm, host, ledger_length, ledger_chain FROM host').get() as unknown as End | undefined;
+  const end = database.prepare('SELECT realm, host, ledger_length, ledger_chain FROM host').get() as unknown as LedgerTail | undefined;
   const owner = end ?? { realm: '', host: '' }; // never opened, so it has no entries either
   const range = new MerkleRange(sha256);
   const segment = new SegmentWriter(database, owner, { ...log, range });
@@ -37,13 +37,13 @@ export function migrateLedger(
   for (const { realm, host, index, header, bodyHash, body, leaf, chain: written } of storedEntries(database, 1)) {
     chain = ledgerChain(chain, leaf, sha256);
     const isNext = realm === owner.realm && host === owner.host && index === segment.length;
-    const isWhole = equalBytes(chain, written!) && equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf);
-    if (!isNext || !isWhole) throw unsound(path, segment.length);
+    const isWhole = equalBytes(chain, written!) && equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf);
+    if (!isNext || !isWhole) throw tamperedLedgerError(path, segment.length);
     segment.append(header, body ?? { erased: bodyHash });
   }
   segment.flush();
   if (end !== undefined && (end.ledger_length !== range.size || !equalBytes(end.ledger_chain, chain)))
-    throw unsound(path, range.size);
+    throw tamperedLedgerError(path, range.size);
   database.exec(`
     DROP TABLE ledger;
     ALTER TABLE host RENAME COLUMN ledger_chain TO ledger_root;
@@ -51,7 +51,7 @@ export function migrateLedger(
   database.prepare('UPDATE host SET ledger_root = ?').run(range.root());
 }
 
-function unsound(path: string, index: number): StoreError {
+function tamperedLedgerError(path: string, index: number): StoreError {
   return new StoreError(
     'corrupt',
     `the ledger in ${path} was changed at entry ${index}: keep the file as evidence and verify it; start a new run`,

@@ -4,7 +4,7 @@ import type { Id } from '../../../core/kernel/index.ts';
 import type { Commit, LedgerDraft, RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader, LEDGER_KINDS, type LedgerKind } from '../../../core/protocol/index.ts';
 import { ledgerWriter, Packet, unpack, unpackWrites } from './packing.ts';
-import { bodyOf } from './segment.ts';
+import { entryBody } from './segment.ts';
 
 const text = fc.string({ unit: 'binary', maxLength: 40 });
 const id = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex') as Id);
@@ -48,7 +48,7 @@ it('gives back what was packed, commit by commit, also in a buffer that was used
           const nth = (column: Uint8Array, i: number): Uint8Array =>
             column.subarray((i * column.length) / block.count, ((i + 1) * column.length) / block.count);
           for (let i = 0; i < block.count; i++) {
-            const [header, body] = [nth(block.headers, i), bodyOf(block, i)];
+            const [header, body] = [nth(block.headers, i), entryBody(block, i)];
             const { kind, time, id: own, causation, index, commit } = decodeLedgerHeader(header)!;
             entries.push({ kind, time, id: own, causation, index, commit, body: string(body) });
           }

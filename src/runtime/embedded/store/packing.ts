@@ -122,16 +122,16 @@ export class Packet {
   }
 
   #reserve(commit: Commit, { full, window }: JournalTexts): void {
-    let most = COMMIT_BYTES + ((full?.length ?? 0) + (window?.length ?? 0)) * UTF8_BYTES_MAX;
+    let bytesMax = COMMIT_BYTES + ((full?.length ?? 0) + (window?.length ?? 0)) * UTF8_BYTES_MAX;
     for (const { room, table, key, value } of commit.writes) {
       // A lone surrogate has no UTF-8 encoding, so two different keys could collide.
       if (!isWellFormed(key))
         throw new InvariantError(`key ${JSON.stringify(key)} of ${room}/${table} is not well-formed Unicode`);
-      most += WRITE_BYTES + (room.length + table.length + key.length + (value?.length ?? 0)) * UTF8_BYTES_MAX;
+      bytesMax += WRITE_BYTES + (room.length + table.length + key.length + (value?.length ?? 0)) * UTF8_BYTES_MAX;
     }
-    for (const { body } of commit.entries) most += ENTRY_BYTES + body.length * UTF8_BYTES_MAX;
-    if (this.#at + most <= this.#bytes.length) return;
-    const grown = Buffer.from(new ArrayBuffer(Math.max(this.#bytes.length * 2, this.#at + most)));
+    for (const { body } of commit.entries) bytesMax += ENTRY_BYTES + body.length * UTF8_BYTES_MAX;
+    if (this.#at + bytesMax <= this.#bytes.length) return;
+    const grown = Buffer.from(new ArrayBuffer(Math.max(this.#bytes.length * 2, this.#at + bytesMax)));
     grown.set(this.#bytes.subarray(0, this.#at));
     this.#bytes = grown;
   }
@@ -187,7 +187,7 @@ export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries
     const window = windowBytes === NONE ? null : slice(windowBytes);
     const first = at;
     for (let i = 0; i < writes; i++) {
-      const [write, end] = writeAt(bytes, at);
+      const [write, end] = decodeWrite(bytes, at);
       at = end;
       onWrite(write);
     }
@@ -209,7 +209,7 @@ export function unpackWrites(packed: Uint8Array, cipher?: { decrypt(text: string
   const bytes = Buffer.from(packed.buffer, packed.byteOffset, packed.byteLength);
   const writes: RecordWrite[] = [];
   for (let at = 0; at < bytes.length;) {
-    const [{ version, room, table, key, value }, end] = writeAt(bytes, at);
+    const [{ version, room, table, key, value }, end] = decodeWrite(bytes, at);
     const text = (one: Uint8Array): string => Buffer.from(one).toString();
     const plain = value === null ? null : (cipher?.decrypt(text(value)) ?? text(value));
     writes.push({ version, room: text(room), table: text(table), key: text(key), value: plain });
@@ -248,7 +248,7 @@ export function unpackWritesTo(tables: readonly string[], packed: Uint8Array): R
   return writes;
 }
 
-function writeAt(bytes: Buffer, from: number): readonly [PackedWrite, end: number] {
+function decodeWrite(bytes: Buffer, from: number): readonly [PackedWrite, end: number] {
   let at = from + WRITE_BYTES;
   const { buffer, byteOffset } = bytes;
   const slice = (size: number): Uint8Array => {

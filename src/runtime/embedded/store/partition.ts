@@ -8,9 +8,9 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { LedgerEntry, StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import type { Checkpoint, LedgerPlace, KeyFact, NoteSigner } from '../../../core/protocol/index.ts';
+import type { Checkpoint, LedgerProofData, KeyFact, NoteSigner } from '../../../core/protocol/index.ts';
 import { checkpointText, isSignedBy, noteKey, parseNote, signNote } from '../../../core/protocol/checkpoint.ts';
-import { erasedBy, LEDGER_HEADER_BYTES, LEDGER_KINDS, ledgerKindOf, ledgerNodes } from '../../../core/protocol/ledger.ts';
+import { erasedIndexes, LEDGER_HEADER_BYTES, LEDGER_KINDS, readLedgerKind, ledgerNodes } from '../../../core/protocol/ledger.ts';
 import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../../../core/structures/merkle.ts';
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
@@ -22,9 +22,9 @@ import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
 import { ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
-import { bodyOf, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
+import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { decryptReads, sealedFor, sealedTextFor } from './encryption.ts';
+import { decryptReads, encryptForStore, encryptTextForStore } from './encryption.ts';
 import { refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
@@ -77,10 +77,10 @@ export class Partition {
       this.#statements = prepare(database);
       this.#reader = new RecordReader(database, data);
       this.#segments = new Segments(database, data);
-      const row = this.#own(database);
+      const row = this.#takeOwnership(database);
       this.incarnation = row.incarnation + 1;
       this.#signer = signerBeside(data.path, ledgerOrigin(data.realm, data.host));
-      this.#range = this.#resumed(row);
+      this.#range = this.#restoreMerkleRange(row);
       this.#segment = new SegmentWriter(database, data, {
         range: this.#range,
         every: CHECKPOINT_EVERY,
@@ -89,7 +89,7 @@ export class Partition {
       const last = database.prepare('SELECT note FROM checkpoint ORDER BY size DESC LIMIT 1').get();
       const newest = last === undefined ? null : parseNote(String(last['note']));
       this.#signedAt = newest?.checkpoint.at ?? 0;
-      if (newest !== null && !isSignedBy(newest, this.#signer, sha256)) this.#nameKey();
+      if (newest !== null && !isSignedBy(newest, this.#signer, sha256)) this.#declareSigningKey();
       for (const { size, root } of unsigned) this.#sign(size, root);
       if (data.journal !== null) noteOpening(database, row);
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
@@ -103,7 +103,7 @@ export class Partition {
     }
   }
 
-  #own(database: DatabaseSync): HostRow {
+  #takeOwnership(database: DatabaseSync): HostRow {
     const { path, realm, host, owner, instance } = this.#data;
     const rows = database.prepare('SELECT * FROM host').all() as unknown as readonly HostRow[];
     const other = rows.find((row) => row.realm !== realm || row.host !== host);
@@ -150,28 +150,28 @@ export class Partition {
    * Restores the Merkle state of the ledger. It must match the host row, since appending to a truncated ledger would hide the
    * damage.
    */
-  #resumed(row: HostRow): MerkleRange {
+  #restoreMerkleRange(row: HostRow): MerkleRange {
     const { path } = this.#data;
     const length = this.#segments.length();
-    const changed = (): StoreError =>
+    const corruptLedgerError = (): StoreError =>
       new StoreError(
         'corrupt',
         `the ledger in ${path} has ${length} entries where ${row.ledger_length} were committed, or was changed: ` +
           'keep the file as evidence and verify it; start a new run',
       );
-    if (length !== row.ledger_length) throw changed();
-    const place = (index: number): LedgerPlace => {
+    if (length !== row.ledger_length) throw corruptLedgerError();
+    const place = (index: number): LedgerProofData => {
       const found = this.#segments.place(index);
-      if (found === null || found.leaf.length === 0) throw changed();
+      if (found === null || found.leaf.length === 0) throw corruptLedgerError();
       return found;
     };
     const range = new MerkleRange(sha256, length, merklePeaks(length, ledgerNodes(place)));
-    if (!equalBytes(range.root(), row.ledger_root)) throw changed();
+    if (!equalBytes(range.root(), row.ledger_root)) throw corruptLedgerError();
     return range;
   }
 
   /** Appends a ledger entry that declares the new checkpoint signing key. Runs inside the opening transaction. */
-  #nameKey(): void {
+  #declareSigningKey(): void {
     const { realm, host } = this.#data;
     const body = Buffer.from(JSON.stringify({ checkpoints: noteKey(this.#signer, sha256) } satisfies KeyFact));
     const ids = Buffer.alloc(32);
@@ -222,7 +222,7 @@ export class Partition {
         onWrite: (write) => {
           records += 1;
           if (write.value === null) remove.run(realm, host, write.room, write.table, write.key);
-          else put.run(realm, host, write.room, write.table, write.key, write.version, sealedTextFor(database, write.value));
+          else put.run(realm, host, write.room, write.table, write.key, write.version, encryptTextForStore(database, write.value));
         },
         onEntries: (entries) => this.#append(entries),
         onJournal: (commit, full, window, writes) => {
@@ -233,19 +233,19 @@ export class Partition {
               this.incarnation,
               first + commit,
               0,
-              sealedTextFor(database, full),
-              sealedFor(database, writes),
+              encryptTextForStore(database, full),
+              encryptForStore(database, writes),
             );
           if (window === null) return;
-          const own = full === null ? writes : NOTHING; // a commit's writes are stored in only one of its rows
+          const rowWrites = full === null ? writes : EMPTY_BYTES; // a commit's writes are stored in only one of its rows
           journal.run(
             realm,
             host,
             this.incarnation,
             first + commit,
             1,
-            sealedTextFor(database, window),
-            sealedFor(database, own),
+            encryptTextForStore(database, window),
+            encryptForStore(database, rowWrites),
           );
         },
       });
@@ -279,9 +279,9 @@ export class Partition {
     const { count, headers } = entries;
     this.#segment.appendAll(entries);
     for (let i = 0; i < count; i++) {
-      if (ledgerKindOf(headers, i * LEDGER_HEADER_BYTES) !== LEDGER_KINDS.erasure) continue;
-      const body = bodyOf(entries, i);
-      this.#erase(erasedBy(body, first + i));
+      if (readLedgerKind(headers, i * LEDGER_HEADER_BYTES) !== LEDGER_KINDS.erasure) continue;
+      const body = entryBody(entries, i);
+      this.#erase(erasedIndexes(body, first + i));
       this.#history.notePruning(body, first + i);
     }
   }
@@ -297,17 +297,17 @@ export class Partition {
   /** Signs and stores a checkpoint for the given ledger size. Runs inside a transaction. */
   #sign(size: number, root: Uint8Array): void {
     const { realm, host } = this.#data;
-    this.#statements.checkpoint.run(realm, host, size, this.#state(size, root).note);
+    this.#statements.checkpoint.run(realm, host, size, this.#signedCheckpoint(size, root).note);
   }
 
-  #state(size: number, root: Uint8Array): { readonly checkpoint: Checkpoint; readonly note: string } {
+  #signedCheckpoint(size: number, root: Uint8Array): { readonly checkpoint: Checkpoint; readonly note: string } {
     this.#signedAt = Math.max(this.#signedAt + 1, Date.now());
     const checkpoint = { origin: this.#signer.name, size, root, at: this.#signedAt };
     return { checkpoint, note: signNote(checkpointText(checkpoint), this.#signer, sha256) };
   }
 
   /** Asks the witness to countersign the current ledger, and stores the resulting checkpoint. Call it between commits. */
-  showWitness(): void {
+  submitToWitness(): void {
     const { witness, realm, host } = this.#data;
     const { size } = this.#range;
     if (witness === null || this.#failed || size === this.#witnessed.size) return;
@@ -316,12 +316,12 @@ export class Partition {
       this.#witness ??= new WitnessFile(witness.path);
       const nodes = ledgerNodes((index) => this.#segments.place(index)!);
       const prove = (before: number) => ({ before, path: consistencyPath(before, size, nodes, sha256) });
-      const looked = this.#witness.look({ name: witness.name, prove, ...this.#state(size, this.#range.root()) }, Date.now());
-      if (!looked.ok) return; // the witness keeps the evidence, and verification reports it
+      const response = this.#witness.countersignOffer({ name: witness.name, prove, ...this.#signedCheckpoint(size, this.#range.root()) }, Date.now());
+      if (!response.ok) return; // the witness keeps the evidence, and verification reports it
       const { checkpoint, forget } = this.#statements;
       this.#database.exec('BEGIN IMMEDIATE');
       if (this.#witnessed.passing) forget.run(realm, host, this.#witnessed.size);
-      checkpoint.run(realm, host, size, looked.note);
+      checkpoint.run(realm, host, size, response.note);
       this.#database.exec('COMMIT');
       this.#witnessed = { size, passing: size % CHECKPOINT_EVERY !== 0 };
     } catch {
@@ -342,7 +342,7 @@ export class Partition {
   }
 
   /** Checkpoints and truncates the write-ahead log, which until then still contains deleted data. */
-  fold(): readonly [] {
+  truncateWal(): readonly [] {
     this.#log.empty();
     return [];
   }
@@ -352,7 +352,7 @@ export class Partition {
    */
   scrub(): readonly [] {
     this.#database.exec('VACUUM');
-    return this.fold();
+    return this.truncateWal();
   }
 
   /** Signs a final checkpoint, releases ownership and merges the write-ahead log into the database file. */
@@ -365,8 +365,8 @@ export class Partition {
         // Entries that the witness has seen already have a checkpoint signed by both.
         if (changes === 1 && this.#range.size > this.#witnessed.size) this.#sign(this.#range.size, this.#range.root());
         this.#database.exec('COMMIT');
-        if (changes === 1) this.showWitness();
-        this.fold();
+        if (changes === 1) this.submitToWitness();
+        this.truncateWal();
       }
     } catch {
       // A full or damaged disk, or a long-running reader. The next opening still sees that this process is gone.
@@ -376,7 +376,7 @@ export class Partition {
   }
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);
 
 function prepare(database: DatabaseSync) {
   const where = 'realm = ? AND host = ?';

@@ -8,7 +8,7 @@ import { StoreError } from '../../../core/ports/store.ts';
 import { parseNote } from '../../../core/protocol/checkpoint.ts';
 import { ledgerNodes } from '../../../core/protocol/ledger.ts';
 import { inclusionPath, merkleRoot } from '../../../core/structures/merkle.ts';
-import { type HostRow, layoutOf } from './database.ts';
+import { type HostRow, readStoreLayout } from './database.ts';
 import { ledgerOrigin } from './partition.ts';
 import { withSnapshot } from './reading.ts';
 import { Segments } from './segment.ts';
@@ -44,7 +44,7 @@ export class PrunedEntryError extends StoreError {
 export function proveEntry(path: string, index: number): EntryProof | null {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-    if (owner === undefined || layoutOf(database, path) < 2) return null;
+    if (owner === undefined || readStoreLayout(database, path) < 2) return null;
     const { realm, host } = owner;
     const segments = new Segments(database, owner);
     const [entry] = segments.entries(index, 1);
@@ -52,7 +52,7 @@ export function proveEntry(path: string, index: number): EntryProof | null {
       if (segments.place(index) !== null) throw new PrunedEntryError(index);
       return null;
     }
-    const note = signedBeyond(database, owner, index);
+    const note = latestCheckpointCovering(database, owner, index);
     const size = note?.size ?? owner.ledger_length;
     const nodes = ledgerNodes((at) => {
       const place = segments.place(at);
@@ -75,7 +75,7 @@ export function proveEntry(path: string, index: number): EntryProof | null {
 }
 
 /** Returns the newest checkpoint that covers the entry, or null if there is none or it is malformed. */
-export function signedBeyond(
+export function latestCheckpointCovering(
   database: DatabaseSync,
   { realm, host, ledger_length: length }: HostRow,
   index: number,

@@ -4,19 +4,19 @@
  */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
-import { sealedFor } from './encryption.ts';
+import { encryptForStore } from './encryption.ts';
 import type { Owner } from './history-archive.ts';
 import { DamagedBlockError, LEDGER_BLOCK, type PackedBlock } from './history-blocks.ts';
 import { dropDeadPairs } from './history-index.ts';
 import { packJournalBlock, readJournalBlock } from './journal-rows.ts';
 import { keptRows, openKeys, parsePruneRecord, Ranges } from './prune-record.ts';
 import { packSegments, prunedRow, readSegments, type SegmentRow } from './segment-blocks.ts';
-import { entriesOf, rowOf } from './segment.ts';
+import { segmentEntries, toSegmentRow } from './segment.ts';
 
 const VACUUM_PAGES = 512;
 const STEP_BYTES = VACUUM_PAGES * 4096;
 
-interface BlockFacts {
+interface BlockMetadata {
   readonly id: number;
   readonly kind: number;
   readonly first_at: number;
@@ -28,7 +28,7 @@ export class Pruning {
   readonly #owner: Owner;
   readonly #before: number;
   readonly #ranges: Ranges;
-  #open: ReadonlySet<string> | null = null;
+  #openKeys: ReadonlySet<string> | null = null;
   /** The last row of the history index that was cleaned, or null once all are done. */
   #indexRow: number | null = 0;
 
@@ -57,7 +57,7 @@ export class Pruning {
         'SELECT id, kind, first_at, live FROM archive WHERE id > (SELECT block FROM pruning) AND first_at < ? ' +
           'AND (live > 0 OR kind > 0) ORDER BY id LIMIT 1',
       )
-      .get(this.#before) as unknown as BlockFacts | undefined;
+      .get(this.#before) as unknown as BlockMetadata | undefined;
     if (block !== undefined) {
       database.prepare('UPDATE pruning SET block = ?').run(block.id);
       try {
@@ -82,26 +82,26 @@ export class Pruning {
     return before - free() >= VACUUM_PAGES;
   }
 
-  #pruneJournal({ id, first_at: since, live }: BlockFacts): number {
-    this.#open ??= openKeys(this.#database, this.#owner);
-    const { kept, removed } = keptRows(readJournalBlock(this.#database, id), since, this.#before, this.#open);
+  #pruneJournal({ id, first_at: since, live }: BlockMetadata): number {
+    this.#openKeys ??= openKeys(this.#database, this.#owner);
+    const { kept, removed } = keptRows(readJournalBlock(this.#database, id), since, this.#before, this.#openKeys);
     if (kept.length === 0) this.#database.prepare('DELETE FROM archive WHERE id = ?').run(id);
     else if (removed > 0) return this.#replace(id, Math.min(live, kept.length), packJournalBlock(kept));
     return 0;
   }
 
-  #pruneLedger({ id, live: before }: BlockFacts): number {
+  #pruneLedger({ id, live: before }: BlockMetadata): number {
     const rows: SegmentRow[] = [];
-    let gone: SegmentRow[] = [];
+    let prunedRun: SegmentRow[] = [];
     const endRun = (): void => {
-      if (gone.length > 0) rows.push(prunedRow(gone));
-      gone = [];
+      if (prunedRun.length > 0) rows.push(prunedRow(prunedRun));
+      prunedRun = [];
     };
     for (const row of readSegments(this.#database, id).flatMap((whole) => this.#split(whole))) {
-      const isGone = row.pruned === true || this.#ranges.has(row.first);
-      const last = gone.at(-1);
-      if (!isGone || (last !== undefined && last.first + last.count !== row.first)) endRun();
-      (isGone ? gone : rows).push(row);
+      const isPruned = row.pruned === true || this.#ranges.has(row.first);
+      const last = prunedRun.at(-1);
+      if (!isPruned || (last !== undefined && last.first + last.count !== row.first)) endRun();
+      (isPruned ? prunedRun : rows).push(row);
     }
     endRun();
     const live = rows.reduce((sum, row) => sum + (row.pruned ? 0 : row.count), 0);
@@ -111,17 +111,17 @@ export class Pruning {
   /** Splits a row into rows that are each entirely inside or entirely outside the pruned ranges. */
   #split(row: SegmentRow): readonly SegmentRow[] {
     if (row.pruned || this.#ranges.firstOutside(row.first) >= row.first + row.count) return [row];
-    const entries = [...entriesOf(row, this.#owner)];
+    const entries = [...segmentEntries(row, this.#owner)];
     const starts = entries.flatMap(({ index }, i) =>
       i === 0 || this.#ranges.has(index) !== this.#ranges.has(index - 1) ? [i] : [],
     );
-    return starts.length === 1 ? [row] : starts.map((start, i) => rowOf(entries.slice(start, starts[i + 1])));
+    return starts.length === 1 ? [row] : starts.map((start, i) => toSegmentRow(entries.slice(start, starts[i + 1])));
   }
 
   #replace(id: number, live: number, { data, bytes }: PackedBlock): number {
     this.#database
       .prepare('UPDATE archive SET live = ?, bytes = ?, data = ? WHERE id = ?')
-      .run(live, bytes, sealedFor(this.#database, data), id);
+      .run(live, bytes, encryptForStore(this.#database, data), id);
     return data.length;
   }
 }

@@ -7,17 +7,17 @@ import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
 import { blobPath } from '../blobs.ts';
-import { type HostRow, layoutOf } from './database.ts';
-import { bufferOf } from './history-blocks.ts';
+import { type HostRow, readStoreLayout } from './database.ts';
+import { asBuffer } from './history-blocks.ts';
 import { journalRows } from './journal-rows.ts';
-import { keptRows, openKeys, Ranges, timeOf } from './prune-record.ts';
+import { keptRows, openKeys, Ranges, journalRowTime } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { isSealed } from './sealed-store.ts';
 import { storedEntries } from './segment.ts';
 
 /** Matches the temporary files that `writeAtomic` leaves if its process is killed. */
 const DRAFT = /[0-9a-f]{62}\.[0-9a-f-]{36}$/;
-const ASIDE = '.pruned.new'; // suffix of a blob about to be deleted; backups skip names ending in `.new`
+const DELETING_SUFFIX = '.pruned.new'; // suffix of a blob about to be deleted; backups skip names ending in `.new`
 
 export interface BlobSweep {
   /** Path of the store. */
@@ -54,7 +54,7 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
   };
   if (unused.size > 0)
     withSnapshot(path, (database) => {
-      for (const text of textsOf(database, path, assume)) {
+      for (const text of referencingTexts(database, path, assume)) {
         if (isSealed(text)) unused.clear(); // references in encrypted values are unreadable, so keep everything
         else mark(text);
         if (unused.size === 0) break;
@@ -68,12 +68,12 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
     if (assume === null) {
       // Rename, then check the time again. A host that stores the same bytes has either touched the file first or will write a
       // new one.
-      renameSync(file, file + ASIDE);
-      if (!isOld(name, file + ASIDE)) {
-        renameSync(file + ASIDE, file);
+      renameSync(file, file + DELETING_SUFFIX);
+      if (!isOld(name, file + DELETING_SUFFIX)) {
+        renameSync(file + DELETING_SUFFIX, file);
         continue;
       }
-      rmSync(file + ASIDE);
+      rmSync(file + DELETING_SUFFIX);
     }
     swept.blobs += 1;
     swept.bytes += size;
@@ -98,19 +98,19 @@ function listBlobs(directory: string, files: readonly string[], repair: boolean)
   return [...names];
 }
 
-function* textsOf(database: DatabaseSync, path: string, assume: PruneRecord | null): Generator<string> {
+function* referencingTexts(database: DatabaseSync, path: string, assume: PruneRecord | null): Generator<string> {
   for (const { key, value } of database.prepare('SELECT key, value FROM record').iterate()) yield* [String(value), String(key)];
   const open =
     assume === null ? new Set<string>() : openKeys(database, database.prepare('SELECT * FROM host').get() as unknown as HostRow);
   let time = 0;
   for (const row of journalRows(database)) {
     if (assume !== null) {
-      time = timeOf(row) ?? time;
+      time = journalRowTime(row) ?? time;
       if (keptRows([row], time, assume.before, open).removed > 0) continue;
     }
-    yield* [row.inputs, row.writes].map((bytes) => bufferOf(bytes).toString('latin1'));
+    yield* [row.inputs, row.writes].map((bytes) => asBuffer(bytes).toString('latin1'));
   }
   const pruned = new Ranges(assume?.pruned ?? []);
-  for (const { index, body } of storedEntries(database, layoutOf(database, path)))
-    if (body !== null && !pruned.has(index)) yield bufferOf(body).toString('latin1');
+  for (const { index, body } of storedEntries(database, readStoreLayout(database, path)))
+    if (body !== null && !pruned.has(index)) yield asBuffer(body).toString('latin1');
 }

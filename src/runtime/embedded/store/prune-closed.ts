@@ -7,7 +7,7 @@ import type { HostRow } from './database.ts';
 import { hasArchive } from './history-blocks.ts';
 import type { WitnessPlace } from './messages.ts';
 import { withSnapshot } from './reading.ts';
-import { awaitPruning, ledgerLengthOf } from './retention.ts';
+import { awaitPruning, readLedgerLength } from './retention.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 /** A store that a command has opened in place of its host. */
@@ -19,7 +19,7 @@ export interface ClosedStore {
 
 /** Records a pruning and waits for it to finish. Rejects with `StoreError`, with code `busy` if the store is in use. */
 export function pruneClosed(path: string, witness: WitnessPlace, record: PruneRecord): Promise<void> {
-  const entry = ledgerLengthOf(path);
+  const entry = readLedgerLength(path);
   return withClosedStore(path, witness, async (closed) => {
     await closed.commit([], [{ kind: 'erasure', body: record as unknown as Json }]);
     await awaitPruning(path, entry);

@@ -1,7 +1,7 @@
 /** Selects the ledger entries that a pruning removes, independent of where they are stored. */
 import type { PrunePlan } from '../../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
-import { bufferOf } from './history-blocks.ts';
+import { asBuffer } from './history-blocks.ts';
 import { addEntryKeys } from './history-index.ts';
 import type { StoredEntry } from './segment.ts';
 
@@ -10,7 +10,7 @@ const RANGES_MAX = 2000;
 
 export interface LedgerStorage {
   /** Returns the disk space that pruning this entry frees. */
-  bytesOf(entry: StoredEntry): number;
+  freedBytes(entry: StoredEntry): number;
   /** Returns the entry with its body decrypted. */
   decrypt?(entry: StoredEntry): StoredEntry;
 }
@@ -33,14 +33,14 @@ export class LedgerPruning {
   next(entry: StoredEntry, isDamaged: boolean): boolean {
     // Pruning a tampered entry would destroy the evidence, and the ledger would pass verification again.
     if (isDamaged) this.#counts.keptDamaged += 1;
-    else if (Number(bufferOf(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
+    else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) return true;
     else if (this.#isOpen(entry)) this.#counts.keptOpen += 1;
     else {
       const last = this.#ranges.at(-1);
       if (last?.to === entry.index) last.to += 1;
       else this.#ranges.push({ from: entry.index, to: entry.index + 1 });
-      this.#counts.bytes += this.#storage.bytesOf(entry);
+      this.#counts.bytes += this.#storage.freedBytes(entry);
     }
     return true;
   }

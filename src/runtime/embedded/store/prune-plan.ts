@@ -3,21 +3,21 @@ import type { DatabaseSync } from 'node:sqlite';
 import type { PrunePlan } from '../../../core/ports/history.ts';
 import { LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
 import { StoreError } from '../../../core/ports/store.ts';
-import { type HostRow, layoutOf } from './database.ts';
+import { type HostRow, readStoreLayout } from './database.ts';
 import { JOURNAL_BYTES_MAX } from './history-archive.ts';
 import { hasArchive } from './history-blocks.ts';
 import { type JournalRow, readJournalBlock, recentRows, START } from './journal-rows.ts';
-import { wrongBytes } from './ledger-check.ts';
+import { findEntryDefect } from './ledger-check.ts';
 import { LedgerPruning } from './prune-ledger.ts';
-import { addKeptCommits, keptRows, openKeys, timeOf } from './prune-record.ts';
+import { addKeptCommits, keptRows, openKeys, journalRowTime } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
-import { entriesOf, Segments } from './segment.ts';
+import { segmentEntries, Segments } from './segment.ts';
 
 /** Plans the removal of history older than `before`. Throws `StoreError`. */
 export function planPrune(path: string, before: number): PrunePlan {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
-    if (owner === undefined || layoutOf(database, path) < 2)
+    if (owner === undefined || readStoreLayout(database, path) < 2)
       throw new StoreError('failed', `${path} must be opened by its host once before it can be pruned`);
     const open = openKeys(database, owner);
     const kept = new Set(open);
@@ -31,13 +31,13 @@ function planLedger(database: DatabaseSync, owner: HostRow, before: number, open
   const archived = Number(stored?.['entries'] ?? 0);
   const blockBytesEach = Number(stored?.['bytes'] ?? 0) / Math.max(1, Number(stored?.['live']) || 0);
   const pruning = new LedgerPruning(before, open, {
-    bytesOf: ({ index, header, body }) =>
+    freedBytes: ({ index, header, body }) =>
       index < archived ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
   });
   for (const row of new Segments(database, owner).rows(0)) {
     if (row.pruned) continue;
-    const entries = [...entriesOf(row, owner)];
-    const isDamaged = entries.some((entry) => wrongBytes(entry) !== null);
+    const entries = [...segmentEntries(row, owner)];
+    const isDamaged = entries.some((entry) => findEntryDefect(entry) !== null);
     if (!entries.every((entry) => pruning.next(entry, isDamaged))) break;
   }
   return pruning;
@@ -65,7 +65,7 @@ function planJournal(
   let rows: JournalRow[] = [];
   let bytes = 0;
   const flush = (): void => {
-    count(rows, rows.map(timeOf).find((time) => time !== undefined) ?? before, 1);
+    count(rows, rows.map(journalRowTime).find((time) => time !== undefined) ?? before, 1);
     [rows, bytes] = [[], 0];
   };
   for (const row of recentRows(database, START)) {

@@ -1,7 +1,7 @@
 /** The ledger entry that records a pruning (deletion of old history), and the rules for what a pruning keeps. */
 import type { DatabaseSync } from 'node:sqlite';
 import type { PruneRecord } from '../../../core/ports/history.ts';
-import { bufferOf } from './history-blocks.ts';
+import { asBuffer } from './history-blocks.ts';
 import { addIds, letterKey } from './history-index.ts';
 import { digestId } from './journal-parts.ts';
 import { type JournalRow, parseInputs } from './journal-rows.ts';
@@ -30,10 +30,10 @@ export function isPruneRecord(value: unknown): value is PruneRecord {
 /**
  * Parses the body of the entry at the given index. Returns null unless it is a prune record whose ranges all precede that entry.
  */
-export function parsePruneRecord(body: Uint8Array, own: number): PruneRecord | null {
+export function parsePruneRecord(body: Uint8Array, entryIndex: number): PruneRecord | null {
   try {
-    const value: unknown = JSON.parse(bufferOf(body).toString());
-    return isPruneRecord(value) && value.pruned.every(([, to]) => to <= own) ? value : null;
+    const value: unknown = JSON.parse(asBuffer(body).toString());
+    return isPruneRecord(value) && value.pruned.every(([, to]) => to <= entryIndex) ? value : null;
   } catch {
     return null;
   }
@@ -74,8 +74,8 @@ export function openKeys(
 ): ReadonlySet<string> {
   const keys = new Set<string>();
   const select = database.prepare('SELECT key, value FROM record WHERE realm = ? AND host = ? AND room = ? AND "table" = ?');
-  for (const [room, table] of OPEN_TABLES)
-    for (const { key, value } of select.iterate(realm, host, room, table) as unknown as Iterable<{
+  for (const [actor, table] of OPEN_TABLES)
+    for (const { key, value } of select.iterate(realm, host, actor, table) as unknown as Iterable<{
       key: string;
       value: string;
     }>)
@@ -100,8 +100,8 @@ export function keptRows(
   const kept: JournalRow[] = [];
   let [time, removed, removedBytes] = [since, 0, 0];
   for (const row of rows) {
-    time = timeOf(row) ?? time;
-    if (time >= before || mentions(row, open)) kept.push(row);
+    time = journalRowTime(row) ?? time;
+    if (time >= before || mentionsOpenWork(row, open)) kept.push(row);
     else [removed, removedBytes] = [removed + 1, removedBytes + row.inputs.length + row.writes.length];
   }
   return { kept, removed, removedBytes };
@@ -109,11 +109,11 @@ export function keptRows(
 
 /** Adds the digest entry ids of the kept rows that are older than `before`, because those ledger entries must be kept too. */
 export function addKeptCommits(kept: readonly JournalRow[], host: string, before: number, ids: Set<string>): void {
-  for (const row of kept) if ((timeOf(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));
+  for (const row of kept) if ((journalRowTime(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));
 }
 
 /** Returns the time of a row's digest, or else of its last input. */
-export function timeOf(row: JournalRow): number | undefined {
+export function journalRowTime(row: JournalRow): number | undefined {
   try {
     const { at, inputs } = parseInputs(row);
     return at ?? inputs.at(-1)?.at;
@@ -123,9 +123,9 @@ export function timeOf(row: JournalRow): number | undefined {
 }
 
 /** Writes are searched too, because the commit that queues a message may have been caused by a different message. */
-function mentions({ inputs, writes }: JournalRow, open: ReadonlySet<string>): boolean {
+function mentionsOpenWork({ inputs, writes }: JournalRow, open: ReadonlySet<string>): boolean {
   if (open.size === 0) return false;
   const ids = new Set<string>();
-  for (const bytes of [inputs, writes]) addIds(bufferOf(bytes).toString('latin1'), ids);
+  for (const bytes of [inputs, writes]) addIds(asBuffer(bytes).toString('latin1'), ids);
   return [...ids].some((id) => open.has(id));
 }

@@ -10,7 +10,7 @@ import type { Millis } from '../../../core/kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive, temporaryName } from '../process-identity.ts';
-import { type HostRow, layoutOf, readRecords, storeError, type Tables } from './database.ts';
+import { type HostRow, readStoreLayout, readRecords, storeError, type Tables } from './database.ts';
 import { decryptReads } from './encryption.ts';
 import { RecordReader } from './record-reader.ts';
 
@@ -29,18 +29,18 @@ export interface StoreReading {
 
 /** Reads the records. Throws `StoreError`, with code `failed` if the file is missing and `corrupt` if it cannot be read. */
 export function readStore(path: string, only: Tables | null = null): StoreReading {
-  return withSnapshot(path, (database) => readingOf(database, path, only));
+  return withSnapshot(path, (database) => readStoreContents(database, path, only));
 }
 
 /** Reads records by key or key range from one snapshot, with one list for each query. Throws `StoreError`. */
 export function queryStore(path: string, queries: readonly StoreQuery[]): readonly (readonly StoredWrite[])[] {
   return withSnapshot(path, (database) => {
-    const reader = new RecordReader(database, readingOf(database, path, []));
+    const reader = new RecordReader(database, readStoreContents(database, path, []));
     return queries.map((query) => reader.read(query));
   });
 }
 
-export function readingOf(database: DatabaseSync, path: string, only: Tables | null = null): StoreReading {
+export function readStoreContents(database: DatabaseSync, path: string, only: Tables | null = null): StoreReading {
   const row = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
   if (row === undefined)
     throw new StoreError('corrupt', `${path} names no host: it is truncated or was never initialized; start a new run`);
@@ -62,7 +62,7 @@ export function committedAt(path: string): Millis {
   return withSnapshot(path, (database) => Number(database.prepare('SELECT committed_at FROM host').get()?.['committed_at'] ?? 0));
 }
 
-export interface StoreLook {
+export interface StoreStatus {
   readonly realm: string;
   readonly host: string;
   readonly asOf: Millis;
@@ -73,9 +73,9 @@ export interface StoreLook {
 /**
  * Returns the store's host and current owner without reading records, or null if it was never initialized. Throws `StoreError`.
  */
-export function lookAtStore(path: string): StoreLook | null {
+export function readStoreStatus(path: string): StoreStatus | null {
   return readFrom(path, (database) => {
-    if (layoutOf(database, path) === 0) return null;
+    if (readStoreLayout(database, path) === 0) return null;
     const row = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
     if (row === undefined) return null;
     const { realm, host, pid, started, committed_at: asOf } = row;
@@ -94,43 +94,43 @@ const READ_ONLY = 8;
 const CANNOT_OPEN = 14;
 
 /** Runs a callback on one consistent snapshot of a store, even while a host is writing to it. */
-export function withSnapshot<T>(path: string, look: (database: DatabaseSync) => T): T {
+export function withSnapshot<T>(path: string, read: (database: DatabaseSync) => T): T {
   if (!existsSync(path)) throw new StoreError('failed', `there is no store at ${path}: nothing was run here, or it was dropped`);
   return readFrom(path, (database) => {
-    if (layoutOf(database, path) === 0) throw new EmptyStoreError(path);
+    if (readStoreLayout(database, path) === 0) throw new EmptyStoreError(path);
     decryptReads(database, path);
-    return look(database);
+    return read(database);
   });
 }
 
 /** Runs a callback on a snapshot of any SQLite file that other processes may be writing. Throws `StoreError`. */
-export function readFrom<T>(path: string, look: (database: DatabaseSync) => T): T {
+export function readFrom<T>(path: string, read: (database: DatabaseSync) => T): T {
   try {
-    return lookAt(path, look);
+    return inReadTransaction(path, read);
   } catch (error) {
     const code = ((error as { errcode?: number }).errcode ?? 0) & 0xff;
     if (code !== READ_ONLY && code !== CANNOT_OPEN) throw storeError(path, error);
   }
   // SQLite needs a shared-memory file to read a WAL, and cannot create one in a read-only directory, so read a copy.
-  const beside = join(tmpdir(), temporaryName());
-  mkdirSync(beside, { mode: 0o700 });
+  const copyDirectory = join(tmpdir(), temporaryName());
+  mkdirSync(copyDirectory, { mode: 0o700 });
   try {
-    const copy = join(beside, 'store.db');
+    const copy = join(copyDirectory, 'store.db');
     copyFileSync(path, copy);
     if (existsSync(`${path}-wal`)) copyFileSync(`${path}-wal`, `${copy}-wal`);
-    return lookAt(copy, look);
+    return inReadTransaction(copy, read);
   } catch (error) {
     throw storeError(path, error);
   } finally {
-    rmSync(beside, { recursive: true, force: true });
+    rmSync(copyDirectory, { recursive: true, force: true });
   }
 }
 
-function lookAt<T>(file: string, look: (database: DatabaseSync) => T): T {
+function inReadTransaction<T>(file: string, read: (database: DatabaseSync) => T): T {
   const database = new DatabaseSync(file, { readOnly: true, timeout: 5000 });
   try {
     database.exec('BEGIN');
-    return look(database);
+    return read(database);
   } finally {
     database.close();
   }

@@ -69,12 +69,12 @@ export class RecordReader {
     const first = (where: string): StatementSync =>
       this.#database.prepare(`SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`);
     const nextTable = first('AND room = ? AND "table" > ?');
-    const nextRoom = first('AND room > ?');
+    const nextActor = first('AND room > ?');
     const tables: TableName[] = [];
     for (let row = first('').get(this.#realm, this.#host); row !== undefined;) {
-      const [room, table] = [String(row['room']), String(row['table'])];
-      tables.push([room, table]);
-      row = nextTable.get(this.#realm, this.#host, room, table) ?? nextRoom.get(this.#realm, this.#host, room);
+      const [actor, table] = [String(row['room']), String(row['table'])];
+      tables.push([actor, table]);
+      row = nextTable.get(this.#realm, this.#host, actor, table) ?? nextActor.get(this.#realm, this.#host, actor);
     }
     return tables;
   }

@@ -9,10 +9,10 @@
  */
 import { canonicalJson, idSource } from '../../../core/kernel/index.ts';
 import type { Commit, LedgerEntry, Opened, RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
-import { liesOpen, SealedStore, type SegmentKeys, type SegmentOf, unsealed } from './sealed-store.ts';
+import { hasPlaintextBody, SealedStore, type SegmentKeys, type SegmentResolver, decryptSegmentRecords } from './sealed-store.ts';
 import { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
 
-const TOGETHER = 1000; // records per commit, and entries per read
+const BATCH_SIZE = 1000; // records per commit, and entries per read
 
 export interface Renewal {
   /** The segments whose keys are rotated. */
@@ -27,7 +27,7 @@ export interface Renewal {
  */
 export async function renewStore(
   options: Pick<SqliteStoreOptions, 'path' | 'realm' | 'host'>,
-  sealing: { readonly keys: SegmentKeys; readonly segmentOf: SegmentOf } | null,
+  sealing: { readonly keys: SegmentKeys; readonly segmentOf: SegmentResolver } | null,
   choose: (records: readonly StoredWrite[]) => Renewal | null,
   unread: readonly TableName[] = [],
 ): Promise<void> {
@@ -37,7 +37,7 @@ export async function renewStore(
   );
   try {
     const { keys, segmentOf } = sealing ?? { keys: null, segmentOf: () => null };
-    const records = keys === null ? opened.records : unsealed(opened.records, keys, segmentOf);
+    const records = keys === null ? opened.records : decryptSegmentRecords(opened.records, keys, segmentOf);
     const renewal = choose(records);
     if (renewal === null) return;
     const { segments, drop } = renewal;
@@ -53,13 +53,13 @@ export async function renewStore(
       });
     const ids = idSource(options.host, opened.incarnation);
     if (keys !== null)
-      for await (const erased of openWords(file))
+      for await (const erased of plaintextEntryIndexes(file))
         await commit(
           [],
           [{ kind: 'erasure', id: ids.next(), causation: null, time: Date.now(), body: canonicalJson({ erased }) }],
         );
     const commits: Promise<void>[] = [];
-    for (let at = 0; at < kept.length; at += TOGETHER) commits.push(commit(kept.slice(at, at + TOGETHER)));
+    for (let at = 0; at < kept.length; at += BATCH_SIZE) commits.push(commit(kept.slice(at, at + BATCH_SIZE)));
     await Promise.all(commits);
     keys?.retire(...segments);
     await commit(drop.map((each) => ({ ...each, value: null })));
@@ -69,16 +69,16 @@ export async function renewStore(
 }
 
 /** Yields the indexes of ledger entries whose bodies were written before encryption was enabled. */
-async function* openWords(file: SqliteStore): AsyncGenerator<readonly number[]> {
+async function* plaintextEntryIndexes(file: SqliteStore): AsyncGenerator<readonly number[]> {
   for (let at = 0, entries = await read(file, 0); entries.length > 0; entries = await read(file, at)) {
     at = entries.at(-1)!.index + 1;
-    const open = entries.filter(liesOpen).map(({ index }) => index);
-    if (open.length > 0) yield open;
+    const plaintext = entries.filter(hasPlaintextBody).map(({ index }) => index);
+    if (plaintext.length > 0) yield plaintext;
   }
 }
 
 function read(file: SqliteStore, from: number): Promise<readonly LedgerEntry[]> {
   return new Promise((resolve, reject) =>
-    file.read(from, TOGETHER, (error, entries) => (error === null ? resolve(entries) : reject(error))),
+    file.read(from, BATCH_SIZE, (error, entries) => (error === null ? resolve(entries) : reject(error))),
   );
 }

@@ -8,7 +8,7 @@ import type { ControlAnswer, ControlRequest } from '../control/server.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { onPruneThread } from './history.ts';
 import { isPruneRecord } from './prune-record.ts';
-import { lookAtStore, withSnapshot } from './reading.ts';
+import { readStoreStatus, withSnapshot } from './reading.ts';
 
 /** Newer blobs are never swept, because a running activity may have stored one that no record refers to yet. */
 export const LIVE_BLOB_AGE_MS_MIN: number = 3_600_000;
@@ -23,7 +23,7 @@ export interface Retention {
 }
 
 /** The validation rule for a `retention` option. */
-export const aRetention: OptionRule = is.shape({ maxAgeMs: is.required(is.number(1000, Number.MAX_SAFE_INTEGER)) });
+export const retentionRule: OptionRule = is.shape({ maxAgeMs: is.required(is.number(1000, Number.MAX_SAFE_INTEGER)) });
 
 export interface HostPruner {
   /** Command handlers for the host's control socket. */
@@ -53,7 +53,7 @@ export function hostPruner(path: string, audit: (entry: AuditEntry) => void, ret
 }
 
 /** Returns the current number of ledger entries. A pruning requested afterwards is recorded at this index or later. */
-export function ledgerLengthOf(path: string): number {
+export function readLedgerLength(path: string): number {
   return withSnapshot(path, (database) =>
     Number(database.prepare('SELECT ledger_length FROM host').get()?.['ledger_length'] ?? 0),
   );
@@ -63,7 +63,7 @@ export function ledgerLengthOf(path: string): number {
 export async function awaitPruning(path: string, entry: number, signal?: AbortSignal): Promise<void> {
   let progress = { state: '', at: Date.now() };
   for (;;) {
-    const isAlive = lookAtStore(path)?.opened?.alive === true;
+    const isAlive = readStoreStatus(path)?.opened?.alive === true;
     const row = withSnapshot(path, (database) => database.prepare(PROGRESS).get(entry)!);
     if (row['done'] === 1) return pruneSearch(path);
     const state = JSON.stringify(row);
@@ -96,11 +96,11 @@ export function keepExpiring(what: string, { maxAgeMs }: Retention, expire: (bef
       process.emitWarning(`the retention of ${what} was not applied: ${(error as Error).message}`, 'SkeinWarning');
     }
   };
-  const timers = [setTimeout(once, INTERVAL_MS.first).unref(), setInterval(once, intervalOf(maxAgeMs)).unref()];
+  const timers = [setTimeout(once, INTERVAL_MS.first).unref(), setInterval(once, pruneIntervalMs(maxAgeMs)).unref()];
   return () => timers.forEach(clearTimeout);
 }
 
-function intervalOf(maxAgeMs: number): number {
+function pruneIntervalMs(maxAgeMs: number): number {
   return Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
 }
 
@@ -110,11 +110,11 @@ async function keepRetention(
   { maxAgeMs }: Retention,
   signal: AbortSignal,
 ): Promise<void> {
-  const interval = intervalOf(maxAgeMs);
+  const interval = pruneIntervalMs(maxAgeMs);
   const once = async (delay: number): Promise<void> => {
     await sleep(delay, undefined, { signal, ref: false });
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
-    const entry = ledgerLengthOf(path);
+    const entry = readLedgerLength(path);
     const plan = await onPruneThread<PrunePlan>({ kind: 'plan', path, before }, signal);
     if (plan.entries + plan.commits > 0) {
       record(plan.record);

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import type { Commit, Store, StoredWrite } from '../../../core/ports/index.ts';
-import { SealedStore, SegmentKeys, type SegmentOf } from './sealed-store.ts';
+import { SealedStore, SegmentKeys, type SegmentResolver } from './sealed-store.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-sealed-'));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-const byScope: SegmentOf = (room, table, key) => (room === 'memory' && table === 'log' ? key.split('/')[0]! : null);
+const byScope: SegmentResolver = (actor, table, key) => (actor === 'memory' && table === 'log' ? key.split('/')[0]! : null);
 
 /** A disk that keeps what reaches it. */
 function disk() {

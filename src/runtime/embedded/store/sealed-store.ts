@@ -37,7 +37,7 @@ const LEDGER = 'ledger'; // passed in place of the actor for a ledger entry, fol
 const READ_BY_VERIFIERS: ReadonlySet<LedgerDraft['kind']> = new Set(['membership', 'erasure']);
 
 /** Returns the segment of a record, or null if the record is not encrypted. */
-export type SegmentOf = (room: string, table: string, key: string) => string | null;
+export type SegmentResolver = (actor: string, table: string, key: string) => string | null;
 
 export interface SegmentKeysOptions {
   readonly path: string;
@@ -48,7 +48,7 @@ export interface SegmentKeysOptions {
 const masters = new Map<string, Uint8Array>(); // a cache, because scrypt takes 50 ms and a command needs the key several times
 
 /** Derives a master key from a passphrase. `name` is the salt, so different stores never share a master key. */
-export function masterOf(passphrase: string, name: string): Uint8Array {
+export function deriveMasterKey(passphrase: string, name: string): Uint8Array {
   const key = `${name} ${passphrase}`;
   const master = masters.get(key) ?? scryptSync(passphrase, `skein ${name}`, 32);
   masters.set(key, master);
@@ -105,10 +105,10 @@ export class SegmentKeys {
   }
 
   /** Returns the key stored under `name`. If there is none, it stores and returns the one that the callback supplies. */
-  hold(name: string, bring: () => Uint8Array): Uint8Array {
+  getOrAdd(name: string, create: () => Uint8Array): Uint8Array {
     const known = this.#keys.get(name)?.get(1);
     if (known !== undefined) return known.slice();
-    const key = bring();
+    const key = create();
     this.#keys.set(name, new Map([[1, key.slice()]]));
     this.#write();
     return key;
@@ -187,14 +187,14 @@ export class SegmentKeys {
 export class SealedStore implements Store {
   readonly #store: Store;
   readonly #keys: SegmentKeys;
-  readonly #segmentOf: SegmentOf;
+  readonly #resolveSegment: SegmentResolver;
   /** True if the store had plaintext records that should be encrypted, written before encryption was enabled. */
-  exposed = false;
+  hasPlaintextRecords = false;
 
-  constructor(store: Store, keys: SegmentKeys, segmentOf: SegmentOf) {
+  constructor(store: Store, keys: SegmentKeys, resolveSegment: SegmentResolver) {
     this.#store = store;
     this.#keys = keys;
-    this.#segmentOf = segmentOf;
+    this.#resolveSegment = resolveSegment;
   }
 
   get survives(): Survives {
@@ -204,10 +204,10 @@ export class SealedStore implements Store {
   open(done: (error: StoreError | null, opened: Opened | null) => void, cold?: readonly TableName[]): void {
     this.#store.open((error, opened) => {
       if (opened === null) return done(error, null);
-      this.exposed = opened.records.some(
-        ({ room, table, key, value }) => !isSealed(value) && this.#segmentOf(room, table, key) !== null,
+      this.hasPlaintextRecords = opened.records.some(
+        ({ room, table, key, value }) => !isSealed(value) && this.#resolveSegment(room, table, key) !== null,
       );
-      done(null, { ...opened, records: unsealed(opened.records, this.#keys, this.#segmentOf) });
+      done(null, { ...opened, records: decryptSegmentRecords(opened.records, this.#keys, this.#resolveSegment) });
     }, cold);
   }
 
@@ -220,7 +220,7 @@ export class SealedStore implements Store {
         // Records whose key was erased are skipped. Refill such pages, because the caller takes a short page for the last one.
         const short = parts.flatMap(({ query, answer }, i) => {
           const rows = stored[i]!;
-          const readable = unsealed(rows, this.#keys, this.#segmentOf);
+          const readable = decryptSegmentRecords(rows, this.#keys, this.#resolveSegment);
           answer.push(...readable);
           if ('keys' in query || rows.length < query.limit || readable.length === rows.length) return [];
           return { query: { ...query, after: rows.at(-1)!.key, limit: query.limit - readable.length }, answer };
@@ -235,7 +235,7 @@ export class SealedStore implements Store {
   commit(commit: Commit, done: (error: StoreError | null, sequence: number) => void): void {
     const writes = commit.writes.map((write) => {
       const { room, table, key, value } = write;
-      const segment = value === null ? null : this.#segmentOf(room, table, key);
+      const segment = value === null ? null : this.#resolveSegment(room, table, key);
       if (segment === null || value === null) return write;
       return { ...write, value: JSON.stringify(this.#keys.seal(segment, `${room}/${table}/${key}`, value)) };
     });
@@ -243,7 +243,7 @@ export class SealedStore implements Store {
   }
 
   #sealedEntry(entry: LedgerDraft): LedgerDraft {
-    const segment = READ_BY_VERIFIERS.has(entry.kind) ? null : this.#segmentOf(LEDGER, entry.kind, entry.id);
+    const segment = READ_BY_VERIFIERS.has(entry.kind) ? null : this.#resolveSegment(LEDGER, entry.kind, entry.id);
     if (segment === null) return entry;
     return { ...entry, body: JSON.stringify(this.#keys.seal(segment, `${LEDGER}/${entry.id}`, entry.body)) };
   }
@@ -254,17 +254,17 @@ export class SealedStore implements Store {
 }
 
 /** Decrypts records, omitting those whose key was erased. */
-export function unsealed(records: readonly StoredWrite[], keys: SegmentKeys, segmentOf: SegmentOf): readonly StoredWrite[] {
+export function decryptSegmentRecords(records: readonly StoredWrite[], keys: SegmentKeys, resolveSegment: SegmentResolver): readonly StoredWrite[] {
   return records.flatMap((record) => {
     const { room, table, key, value } = record;
     if (!isSealed(value)) return [record];
-    const text = keys.open(segmentOf(room, table, key) ?? '', `${room}/${table}/${key}`, JSON.parse(value) as string);
+    const text = keys.open(resolveSegment(room, table, key) ?? '', `${room}/${table}/${key}`, JSON.parse(value) as string);
     return text === null ? [] : [{ ...record, value: text }];
   });
 }
 
 /** Whether a ledger entry has a plaintext body that should be encrypted, written before encryption was enabled. */
-export function liesOpen({ header, body }: LedgerEntry): boolean {
+export function hasPlaintextBody({ header, body }: LedgerEntry): boolean {
   const kind = decodeLedgerHeader(header)?.kind;
   return body !== null && kind !== undefined && !READ_BY_VERIFIERS.has(kind) && !isSealed(fromUtf8(body));
 }

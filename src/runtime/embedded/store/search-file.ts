@@ -4,9 +4,9 @@ import { dirname, join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { StoreError } from '../../../core/ports/store.ts';
-import { codeOf, SQLITE_BUSY, transaction } from '../transaction.ts';
-import { layoutOf, storeError } from './database.ts';
-import { type DataKey, dataKeyOf } from './encryption.ts';
+import { sqliteErrorCode, SQLITE_BUSY, transaction } from '../transaction.ts';
+import { readStoreLayout, storeError } from './database.ts';
+import { type DataKey, loadDataKey } from './encryption.ts';
 import { prunedBefore } from './history-blocks.ts';
 import { type Cursor, onPruneThread, rowsAfter } from './history.ts';
 import { START } from './journal-rows.ts';
@@ -34,7 +34,7 @@ const TABLES = `
 /** Returns the index of the store at the path `store`. Its file is created on first use. */
 export function searchFile(store: string): SearchTables {
   const journal = (cursor: string | null): Promise<JournalPage> => nextTurn().then(() => readJournal(store, cursor));
-  return new SqliteSearch(join(dirname(store), SEARCH_FILE), journal, dataKeyOf(dirname(store)));
+  return new SqliteSearch(join(dirname(store), SEARCH_FILE), journal, loadDataKey(dirname(store)));
 }
 
 /** Returns a temporary in-memory index of the same journal, for a reader without write access. */
@@ -150,12 +150,12 @@ class SqliteSearch implements SearchTables {
       try {
         return use((this.#database ??= open(this.name)));
       } catch (error) {
-        if (DAMAGE_CODES.has(codeOf(error))) {
+        if (DAMAGE_CODES.has(sqliteErrorCode(error))) {
           this.close();
           for (const suffix of ['-wal', '-shm', '']) rmSync(this.name + suffix, { force: true });
           throw new StoreError('corrupt', `the search index ${this.name} was damaged, and the next search rebuilds it`);
         }
-        if (codeOf(error) !== SQLITE_BUSY || performance.now() > deadline) throw storeError(this.name, error);
+        if (sqliteErrorCode(error) !== SQLITE_BUSY || performance.now() > deadline) throw storeError(this.name, error);
       }
       await sleep(10); // oxlint-disable-line no-await-in-loop -- polling
     }
@@ -203,7 +203,7 @@ function removeRows(database: DatabaseSync, condition: string, value: string | n
 function readJournal(store: string, cursor: string | null): JournalPage {
   const after = cursor === null ? { ...START, group: 0 } : (JSON.parse(cursor) as Cursor);
   return withSnapshot(store, (database) => {
-    const { rows, next } = layoutOf(database, store) < 2 ? { rows: [], next: null } : rowsAfter(database, ALL_TIME, after);
+    const { rows, next } = readStoreLayout(database, store) < 2 ? { rows: [], next: null } : rowsAfter(database, ALL_TIME, after);
     const { incarnation, sequence } = rows.at(-1) ?? after;
     const end: Cursor = { incarnation, sequence, group: (next ?? after).group };
     return { rows, cursor: JSON.stringify(end), isLast: next === null, prunedBefore: prunedBefore(database) };

@@ -24,8 +24,8 @@ export interface SegmentRow {
   readonly pruned?: true;
 }
 
-const NOTHING = new Uint8Array(0);
-const EMPTY = { headers: NOTHING, body_hashes: NOTHING, ends: NOTHING, bodies: NOTHING };
+const EMPTY_BYTES = new Uint8Array(0);
+const EMPTY = { headers: EMPTY_BYTES, body_hashes: EMPTY_BYTES, ends: EMPTY_BYTES, bodies: EMPTY_BYTES };
 
 export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
   return packBlock(
@@ -41,7 +41,7 @@ export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
 /** Reads the rows of a block. Throws `DamagedBlockError`. */
 export function readSegments(database: DatabaseSync, block: number): readonly SegmentRow[] {
   return readBlock(database, block).map(({ numbers: [first, count, pruned], cells }): SegmentRow => {
-    const [leaves = NOTHING, nodes = NOTHING, headers = NOTHING, hashes = NOTHING, ends = NOTHING, bodies = NOTHING] = cells;
+    const [leaves = EMPTY_BYTES, nodes = EMPTY_BYTES, headers = EMPTY_BYTES, hashes = EMPTY_BYTES, ends = EMPTY_BYTES, bodies = EMPTY_BYTES] = cells;
     if (pruned === 0) return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
     if (!Number.isSafeInteger(first) || first < 0 || leaves.length !== count * LEDGER_HASH_BYTES)
       throw new DamagedBlockError(block, 'a pruned row has the wrong size');

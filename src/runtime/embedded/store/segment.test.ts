@@ -2,7 +2,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { hex, seededRandom } from '../../../core/kernel/index.ts';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
-import { ledgerLeafOfHash } from '../../../core/protocol/index.ts';
+import { ledgerLeafFromHash } from '../../../core/protocol/index.ts';
 import { MerkleRange } from '../../../core/structures/index.ts';
 import { SEGMENT_ENTRIES_MAX, SEGMENT_TABLE, Segments, SegmentWriter, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
@@ -19,7 +19,7 @@ function written(bodies: readonly Uint8Array[], flushAfter: (index: number) => b
   const entries = bodies.map((body, index): LedgerEntry => {
     const bodyHash = sha256(body);
     const header = Buffer.concat([bodyHash, bodyHash, bodyHash]);
-    const leaf = ledgerLeafOfHash(header, bodyHash, sha256);
+    const leaf = ledgerLeafFromHash(header, bodyHash, sha256);
     const nodes = range.append(leaf);
     writer.append(header, body);
     if (flushAfter(index)) writer.flush();

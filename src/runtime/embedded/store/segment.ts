@@ -10,11 +10,11 @@
  */
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
-import type { LedgerPlace } from '../../../core/protocol/index.ts';
+import type { LedgerProofData } from '../../../core/protocol/index.ts';
 import { LEDGER_HASH_BYTES, LEDGER_HEADER_BYTES, LEDGER_LEAF_BYTES, ledgerLeafInputs } from '../../../core/protocol/ledger.ts';
 import { merkleNodesIn, type MerkleRange } from '../../../core/structures/merkle.ts';
 import { sha256Each, sha256Pieces } from '../crypto/sha256-many.ts';
-import { sealedFor } from './encryption.ts';
+import { encryptForStore } from './encryption.ts';
 import { DamagedBlockError, hasArchive } from './history-blocks.ts';
 import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
 
@@ -52,7 +52,7 @@ export interface EntryBlock {
 }
 
 /** Returns the body of entry `i`. It takes linear time, so use it only for the few entries that are inspected on append. */
-export function bodyOf({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
+export function entryBody({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
   const view = new DataView(lengths.buffer, lengths.byteOffset);
   const length = (of: number): number => view.getUint32(of * END_BYTES, true) % ERASED;
   let from = 0;
@@ -101,7 +101,7 @@ export class SegmentWriter {
     const isErased = 'erased' in body;
     if (isErased) this.#erased.set(this.#count, body.erased);
     lengths.writeUInt32LE(isErased ? ERASED : body.length);
-    this.appendAll({ count: 1, lengths, headers: header, bodies: isErased ? NOTHING : body });
+    this.appendAll({ count: 1, lengths, headers: header, bodies: isErased ? EMPTY_BYTES : body });
   }
 
   /** Appends several entries, copying their bytes. */
@@ -109,8 +109,8 @@ export class SegmentWriter {
     const view = new DataView(lengths.buffer, lengths.byteOffset);
     let bodiesFrom = 0;
     for (let from = 0; from < count;) {
-      const room = Math.min(SEGMENT_ENTRIES_MAX - this.#count, this.#every - (this.length % this.#every));
-      const full = Math.min(from + room, count);
+      const capacity = Math.min(SEGMENT_ENTRIES_MAX - this.#count, this.#every - (this.length % this.#every));
+      const full = Math.min(from + capacity, count);
       let to = from;
       let end = this.#bodiesEnd;
       for (let at = this.#count; to < full; to++, at++) {
@@ -129,7 +129,7 @@ export class SegmentWriter {
       );
       this.#addBodies(bodies.subarray(bodiesFrom, bodiesTo));
       this.#count += to - from;
-      if (to < full || to - from === room) this.flush();
+      if (to < full || to - from === capacity) this.flush();
       from = to;
       bodiesFrom = bodiesTo;
     }
@@ -161,7 +161,7 @@ export class SegmentWriter {
     const nodes = this.#range.appendAll(leaves, LEDGER_HASH_BYTES, sha256Each);
     const { realm, host } = this.#owner;
     const ends = this.#ends.subarray(0, count * END_BYTES);
-    this.#insert.run(realm, host, first, count, leaves, nodes, headers, bodyHashes, ends, sealedFor(this.#database, bodies));
+    this.#insert.run(realm, host, first, count, leaves, nodes, headers, bodyHashes, ends, encryptForStore(this.#database, bodies));
     this.#erased.clear();
     this.#count = 0;
     if (this.#range.size % this.#every === 0) this.#reached(this.#range);
@@ -193,7 +193,7 @@ export function* storedEntries(
           `FROM ledger ORDER BY realm, host, "index"`,
       )
       .iterate();
-    for (const row of rows as unknown as Iterable<Omit<StoredEntry, 'nodes'>>) yield { ...row, nodes: NOTHING };
+    for (const row of rows as unknown as Iterable<Omit<StoredEntry, 'nodes'>>) yield { ...row, nodes: EMPTY_BYTES };
     return;
   }
   const owner = hasArchive(database)
@@ -202,41 +202,41 @@ export function* storedEntries(
   for (const block of owner !== undefined ? ledgerBlocks(database, 0, forVerifier === undefined) : []) {
     try {
       for (const row of readSegments(database, block))
-        if (!row.pruned || forVerifier !== undefined) yield* entriesOf(row, owner!);
+        if (!row.pruned || forVerifier !== undefined) yield* segmentEntries(row, owner!);
     } catch (error) {
       if (forVerifier === undefined || !(error instanceof DamagedBlockError)) throw error;
       forVerifier.onDamage(error);
     }
   }
   const rows = database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate();
-  for (const row of rows as unknown as Iterable<SegmentRow & Owner>) yield* entriesOf(row, row);
+  for (const row of rows as unknown as Iterable<SegmentRow & Owner>) yield* segmentEntries(row, row);
 }
 
-const NOTHING = new Uint8Array(0);
+const EMPTY_BYTES = new Uint8Array(0);
 
-export function* entriesOf(row: SegmentRow, { realm, host }: Owner): Generator<StoredEntry> {
+export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Generator<StoredEntry> {
   if (row.pruned) {
-    const gone = {
+    const prunedFields = {
       realm,
       host,
-      header: NOTHING,
-      bodyHash: NOTHING,
+      header: EMPTY_BYTES,
+      bodyHash: EMPTY_BYTES,
       body: null,
       chain: null,
       misfit: null,
       pruned: true,
     } as const;
-    for (let index = row.first; index < row.first + row.count; index++) yield { ...gone, index, ...placeIn(row, index) };
+    for (let index = row.first; index < row.first + row.count; index++) yield { ...prunedFields, index, ...placeIn(row, index) };
     return;
   }
   const { first } = row;
   const count = Math.min(Math.max(row.count, 1), SEGMENT_ENTRIES_MAX);
-  const misfit = misfitOf(row);
+  const misfit = findRowDefect(row);
   const hash = (of: Uint8Array, at: number): Uint8Array => of.subarray(at * LEDGER_HASH_BYTES, (at + 1) * LEDGER_HASH_BYTES);
   let bodyFrom = 0;
   let nodesFrom = 0;
   for (let i = 0; i < count; i++) {
-    const [bodyTo, erased] = endOf(row.ends, i);
+    const [bodyTo, erased] = readBodyEnd(row.ends, i);
     const nodesTo = merkleNodesIn(first + i + 1) - merkleNodesIn(first);
     const isWhole = !erased || bodyTo === bodyFrom;
     yield {
@@ -257,9 +257,9 @@ export function* entriesOf(row: SegmentRow, { realm, host }: Owner): Generator<S
 }
 
 /** Checks the sizes of a row's columns, because no hash would cover bytes that belong to no entry. Returns the defect or null. */
-function misfitOf({ first, count, leaves, nodes, headers, body_hashes: bodyHashes, ends, bodies }: SegmentRow): string | null {
+function findRowDefect({ first, count, leaves, nodes, headers, body_hashes: bodyHashes, ends, bodies }: SegmentRow): string | null {
   if (count < 1 || count > SEGMENT_ENTRIES_MAX) return `its row has ${count} entries, expected 1 to ${SEGMENT_ENTRIES_MAX}`;
-  const [end] = endOf(ends, count - 1);
+  const [end] = readBodyEnd(ends, count - 1);
   const fits =
     leaves.length === count * LEDGER_HASH_BYTES &&
     bodyHashes.length === count * LEDGER_HASH_BYTES &&
@@ -270,14 +270,14 @@ function misfitOf({ first, count, leaves, nodes, headers, body_hashes: bodyHashe
   return fits ? null : `its row has the wrong size for ${count} entries`;
 }
 
-function endOf(ends: Uint8Array, i: number): readonly [end: number, erased: boolean] {
+function readBodyEnd(ends: Uint8Array, i: number): readonly [end: number, erased: boolean] {
   if (ends.length < (i + 1) * END_BYTES) return [0, false];
   const written = new DataView(ends.buffer, ends.byteOffset, ends.byteLength).getUint32(i * END_BYTES, true);
   return written >= ERASED ? [written - ERASED, true] : [written, false];
 }
 
 /** Builds a row from consecutive unpruned entries. */
-export function rowOf(entries: readonly LedgerEntry[]): SegmentRow {
+export function toSegmentRow(entries: readonly LedgerEntry[]): SegmentRow {
   const ends = Buffer.alloc(entries.length * END_BYTES);
   let end = 0;
   for (const [i, { body }] of entries.entries()) {
@@ -285,7 +285,7 @@ export function rowOf(entries: readonly LedgerEntry[]): SegmentRow {
     ends.writeUInt32LE(body === null ? end + ERASED : end, i * END_BYTES);
   }
   const joined = (field: Exclude<keyof LedgerEntry, 'index'>): Uint8Array =>
-    Buffer.concat(entries.map((one) => one[field] ?? NOTHING));
+    Buffer.concat(entries.map((one) => one[field] ?? EMPTY_BYTES));
   return {
     first: entries[0]!.index,
     count: entries.length,
@@ -300,11 +300,11 @@ export function rowOf(entries: readonly LedgerEntry[]): SegmentRow {
 
 type PlaceRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>;
 
-function holds({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
+function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
   return index >= first && index < first + count;
 }
 
-function placeIn(row: PlaceRow, index: number): LedgerPlace {
+function placeIn(row: PlaceRow, index: number): LedgerProofData {
   const at = (index - row.first) * LEDGER_HASH_BYTES;
   const before = merkleNodesIn(row.first);
   return {
@@ -321,10 +321,10 @@ export class Segments {
   readonly #database: DatabaseSync;
   readonly #owner: Owner;
   readonly #hasArchive: boolean;
-  readonly #one: StatementSync;
-  readonly #places: StatementSync;
-  readonly #from: StatementSync;
-  readonly #change: StatementSync;
+  readonly #selectRow: StatementSync;
+  readonly #selectHashes: StatementSync;
+  readonly #selectRowsAfter: StatementSync;
+  readonly #updateBodies: StatementSync;
   /** An LRU cache of blocks. Used only for leaves and nodes, which erasing and pruning never change. */
   readonly #blocks = new Map<number, readonly PlaceRow[]>();
   #last: PlaceRow | null = null;
@@ -334,23 +334,23 @@ export class Segments {
     this.#database = database;
     this.#owner = owner;
     this.#hasArchive = hasArchive(database);
-    this.#one = database.prepare(`SELECT * FROM segment ${where}`);
-    this.#places = database.prepare(`SELECT first, count, leaves, nodes FROM segment ${where}`);
-    this.#from = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first');
-    this.#change = database.prepare('UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?');
+    this.#selectRow = database.prepare(`SELECT * FROM segment ${where}`);
+    this.#selectHashes = database.prepare(`SELECT first, count, leaves, nodes FROM segment ${where}`);
+    this.#selectRowsAfter = database.prepare('SELECT * FROM segment WHERE realm = ? AND host = ? AND first > ? ORDER BY first');
+    this.#updateBodies = database.prepare('UPDATE main.segment SET ends = ?, bodies = ? WHERE realm = ? AND host = ? AND first = ?');
   }
 
   /** Returns the number of entries in the ledger. */
   length(): number {
-    const last = this.#find(this.#places, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
+    const last = this.#find(this.#selectHashes, Number.MAX_SAFE_INTEGER) ?? this.#blockRows(Number.MAX_SAFE_INTEGER).at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
   /** Returns an entry's leaf and nodes for a proof, even if the entry was pruned. */
-  place(index: number): LedgerPlace | null {
-    if (this.#last === null || !holds(this.#last, index)) {
-      const row = this.#find(this.#places, index) ?? this.#blockRows(index).find((one) => holds(one, index));
-      if (row === undefined || !holds(row, index)) return null;
+  place(index: number): LedgerProofData | null {
+    if (this.#last === null || !containsIndex(this.#last, index)) {
+      const row = this.#find(this.#selectHashes, index) ?? this.#blockRows(index).find((one) => containsIndex(one, index));
+      if (row === undefined || !containsIndex(row, index)) return null;
       this.#last = row;
     }
     return placeIn(this.#last, index);
@@ -361,9 +361,9 @@ export class Segments {
     const found: LedgerEntry[] = [];
     for (const row of this.rows(index)) {
       if (row.pruned || row.first + row.count <= index) continue;
-      for (const one of entriesOf(row, this.#owner)) {
+      for (const one of segmentEntries(row, this.#owner)) {
         if (one.index < index) continue;
-        if (found.length < max) found.push(ownBytes(one));
+        if (found.length < max) found.push(copyEntry(one));
         if (found.length === max) return found;
       }
     }
@@ -374,7 +374,7 @@ export class Segments {
   *rows(index: number): Generator<SegmentRow> {
     for (const block of this.#hasArchive ? ledgerBlocks(this.#database, index, true) : [])
       yield* readSegments(this.#database, block);
-    yield* this.#from.iterate(
+    yield* this.#selectRowsAfter.iterate(
       this.#owner.realm,
       this.#owner.host,
       index - SEGMENT_ENTRIES_MAX,
@@ -386,15 +386,15 @@ export class Segments {
     const left = new Set(indexes);
     const erased = (row: SegmentRow): SegmentRow => {
       if (row.pruned) return row;
-      const entries = Array.from(entriesOf(row, this.#owner), (one) => (left.delete(one.index) ? { ...one, body: null } : one));
-      const { ends, bodies } = rowOf(entries);
+      const entries = Array.from(segmentEntries(row, this.#owner), (one) => (left.delete(one.index) ? { ...one, body: null } : one));
+      const { ends, bodies } = toSegmentRow(entries);
       return { ...row, ends, bodies };
     };
     for (const index of left) {
-      const row = this.#find(this.#one, index) as SegmentRow | undefined;
+      const row = this.#find(this.#selectRow, index) as SegmentRow | undefined;
       if (row !== undefined) {
         const { ends, bodies } = erased(row);
-        this.#change.run(ends, sealedFor(this.#database, bodies), this.#owner.realm, this.#owner.host, row.first);
+        this.#updateBodies.run(ends, encryptForStore(this.#database, bodies), this.#owner.realm, this.#owner.host, row.first);
         continue;
       }
       const block = this.#hasArchive ? blockAt(this.#database, index) : null;
@@ -402,7 +402,7 @@ export class Segments {
       const { data, bytes } = packSegments(readSegments(this.#database, block).map(erased));
       this.#database
         .prepare('UPDATE archive SET bytes = ?, data = ? WHERE id = ?')
-        .run(bytes, sealedFor(this.#database, data), block);
+        .run(bytes, encryptForStore(this.#database, data), block);
     }
   }
 
@@ -421,7 +421,7 @@ export class Segments {
   }
 }
 
-export function ownBytes({ index, header, bodyHash, body, leaf, nodes }: LedgerEntry): LedgerEntry {
+export function copyEntry({ index, header, bodyHash, body, leaf, nodes }: LedgerEntry): LedgerEntry {
   return {
     index,
     header: header.slice(),

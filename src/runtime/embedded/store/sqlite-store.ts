@@ -147,8 +147,8 @@ export class SqliteStore implements Store, Ledger, Journal {
     assert(this.#state === 'closed' || this.#state === 'failed', `the store ${this.#options.path} is already open`);
     const { path } = this.#options;
     if (filesOpen.has(path)) {
-      const words = `${path} is in use by this process (${process.pid}): close it there first`;
-      return void setImmediate(done, new StoreError('busy', words), null);
+      const detail = `${path} is in use by this process (${process.pid}): close it there first`;
+      return void setImmediate(done, new StoreError('busy', detail), null);
     }
     filesOpen.add(path);
     this.#state = 'opening';
@@ -171,13 +171,13 @@ export class SqliteStore implements Store, Ledger, Journal {
     const thread = startCommitThread(workerData, this.#options.sharedThread === true);
     this.#thread = thread;
     thread.on('message', (message: FromCommitThread) => {
-      if (this.#thread === thread) this.#hear(message);
+      if (this.#thread === thread) this.#onThreadMessage(message);
     });
-    const gone = (why: string): void => {
+    const onThreadGone = (why: string): void => {
       if (this.#thread === thread) this.#fail(new StoreError('failed', `the commit thread of ${this.#options.path} ${why}`));
     };
-    thread.on('error', (error) => gone(`failed: ${error instanceof Error ? error.message : String(error)}`));
-    thread.on('exit', (code) => gone(`ended with code ${code}`));
+    thread.on('error', (error) => onThreadGone(`failed: ${error instanceof Error ? error.message : String(error)}`));
+    thread.on('exit', (code) => onThreadGone(`ended with code ${code}`));
   }
 
   record(input: JournalInput, keep: JournalClass): void {
@@ -210,7 +210,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
     this.#waitingBytes += group.packet.length - before;
     group.dones.push(done);
-    this.#send();
+    this.#sendNextGroup();
     if (this.#waitingBytes > WAITING_BYTES_MAX) {
       this.#fail(
         new StoreError('failed', `the disk of ${path} is more than ${WAITING_BYTES_MAX} bytes behind: use a faster one`),
@@ -228,7 +228,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
     const call = this.#nextRead++;
     this.#reads.set(call, done);
-    this.#say({ kind: 'read', call, index, max });
+    this.#post({ kind: 'read', call, index, max });
   }
 
   readRecords(queries: readonly StoreQuery[], done: RecordsRead): void {
@@ -238,7 +238,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     }
     const call = this.#nextRead++;
     this.#recordReads.set(call, done);
-    this.#say({ kind: 'records', call, queries });
+    this.#post({ kind: 'records', call, queries });
   }
 
   /** Purges deleted data from the store's files, and calls back when done. Commits wait in the meantime. */
@@ -251,7 +251,7 @@ export class SqliteStore implements Store, Ledger, Journal {
       );
     const call = this.#nextRead++;
     this.#reads.set(call, done);
-    this.#say({ kind: 'scrub', call });
+    this.#post({ kind: 'scrub', call });
   }
 
   close(done: () => void): void {
@@ -267,7 +267,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     assert(this.#state === 'open', `the store ${this.#options.path} is ${this.#state}: close it once, after it has opened`);
     this.#state = 'closing';
     this.#closed = done;
-    if (this.#inFlight.length === 0) this.#say({ kind: 'close' });
+    if (this.#inFlight.length === 0) this.#post({ kind: 'close' });
   }
 
   /**
@@ -278,18 +278,18 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#thread = null;
     this.#state = 'closed';
     this.#isOpening = false;
-    this.#forget();
+    this.#clearPending();
     if (thread === null) return;
     await thread.terminate();
     filesOpen.delete(this.#options.path);
   }
 
-  #say(message: ToCommitThread, transfer: ArrayBuffer[] = []): void {
+  #post(message: ToCommitThread, transfer: ArrayBuffer[] = []): void {
     this.#thread!.postMessage(message, transfer);
   }
 
   /** Sends the next group if the commit thread is idle, or if the group is full and few are in flight. */
-  #send(): void {
+  #sendNextGroup(): void {
     const group = this.#waiting[0];
     if (group === undefined || this.#inFlight.length >= (isFull(group) ? IN_FLIGHT_MAX : 1)) return;
     this.#waiting.shift();
@@ -298,10 +298,10 @@ export class SqliteStore implements Store, Ledger, Journal {
     const length = packet.length;
     this.#waitingBytes -= length;
     const buffer = packet.take();
-    this.#say({ kind: 'commit', buffer, length, first, last: first + dones.length - 1 }, [buffer]);
+    this.#post({ kind: 'commit', buffer, length, first, last: first + dones.length - 1 }, [buffer]);
   }
 
-  #hear(message: FromCommitThread): void {
+  #onThreadMessage(message: FromCommitThread): void {
     switch (message.kind) {
       case 'page': {
         const { room, table, rows } = message.page;
@@ -321,8 +321,8 @@ export class SqliteStore implements Store, Ledger, Journal {
         const { dones, first } = this.#inFlight.shift()!;
         if (this.#spare.length < SPARE_BUFFERS_MAX && message.buffer.byteLength <= SPARE_BYTES_MAX)
           this.#spare.push(message.buffer);
-        this.#send(); // before the callbacks, so that the disk works while they run
-        if (this.#state === 'closing' && this.#inFlight.length === 0) this.#say({ kind: 'close' });
+        this.#sendNextGroup(); // before the callbacks, so that the disk works while they run
+        if (this.#state === 'closing' && this.#inFlight.length === 0) this.#post({ kind: 'close' });
         for (let i = 0; i < dones.length; i++) dones[i]!(null, first + i);
         return;
       }
@@ -343,7 +343,7 @@ export class SqliteStore implements Store, Ledger, Journal {
         this.#thread = null;
         this.#state = 'closed';
         filesOpen.delete(this.#options.path);
-        this.#forget();
+        this.#clearPending();
       }
     }
   }
@@ -364,7 +364,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#thread = null;
     this.#state = whileOpening ? 'closed' : 'failed';
     this.#failure = error;
-    this.#forget();
+    this.#clearPending();
     // Reopening need not wait for the thread to exit: its last transaction ends before the new incarnation's can begin.
     filesOpen.delete(this.#options.path);
     void thread.terminate().then(() => closed?.());
@@ -373,7 +373,7 @@ export class SqliteStore implements Store, Ledger, Journal {
     if (whileOpening) this.#settleOpen(error, null);
   }
 
-  #forget(): void {
+  #clearPending(): void {
     this.#inFlight = [];
     this.#waiting = [];
     this.#waitingBytes = 0;

@@ -31,7 +31,7 @@ function goOn(): void {
   const entry = { kind: 'cost', id: 'a'.repeat(32) as Id, causation: null, time: 1, body: '{}' } as const;
   packet.add({ sequence, writes: [], entries: [entry] });
   partition.commit(packet.take(), packet.length, sequence, sequence);
-  partition.showWitness();
+  partition.submitToWitness();
 }
 
 it('is missed also by a ledger to which nothing was added between its last look and the end', () => {

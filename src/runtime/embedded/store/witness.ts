@@ -14,7 +14,7 @@ import { NewerStoreError } from '../../../core/ports/store.ts';
 import type { Checkpoint, Continuation, NoteSigner } from '../../../core/protocol/index.ts';
 import { checkpointText, countersign, parseNote, signNote } from '../../../core/protocol/checkpoint.ts';
 import { fleetRoot, judgeCheckpoint } from '../../../core/protocol/witness.ts';
-import { shareDurably, transaction } from '../transaction.ts';
+import { enableDurableWal, transaction } from '../transaction.ts';
 import { storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';
 import { readFrom } from './reading.ts';
@@ -64,7 +64,7 @@ export class WitnessFile {
       mkdirSync(dirname(path), { recursive: true });
       this.#database = database = new DatabaseSync(path, { timeout: LOCK_WAIT_MS });
       checkFormat(database, path);
-      shareDurably(this.#database, LOCK_WAIT_MS);
+      enableDurableWal(this.#database, LOCK_WAIT_MS);
       [this.#signer, this.#cosigner] = transaction(this.#database, () => {
         const tables = Number(this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
         if (tables === 0) this.#database.exec(TABLES);
@@ -77,7 +77,7 @@ export class WitnessFile {
   }
 
   /** Countersigns the checkpoint, or records the conflict. The result is durable on return. Throws `StoreError`. */
-  look({ name, checkpoint, note, prove }: WitnessOffer, now: Millis): Witnessed {
+  countersignOffer({ name, checkpoint, note, prove }: WitnessOffer, now: Millis): Witnessed {
     try {
       return transaction(this.#database, () => {
         checkFormat(this.#database, this.#path);
@@ -87,9 +87,9 @@ export class WitnessFile {
         if (before !== null) {
           const { size } = before.checkpoint;
           const proofs = size > 0 && size < checkpoint.size ? [prove(size)] : [];
-          const judged = judgeCheckpoint([{ checkpoint: before.checkpoint, note: text! }], checkpoint, proofs, sha256);
-          if (judged.kind !== 'continued') {
-            const detail = judged.kind === 'split' ? judged.detail : `it has ${checkpoint.size} entries and had ${size}`;
+          const comparison = judgeCheckpoint([{ checkpoint: before.checkpoint, note: text! }], checkpoint, proofs, sha256);
+          if (comparison.kind !== 'continued') {
+            const detail = comparison.kind === 'split' ? comparison.detail : `it has ${checkpoint.size} entries and had ${size}`;
             this.#database.prepare('INSERT OR IGNORE INTO split VALUES (?, ?, ?, ?)').run(checkpoint.origin, detail, text, note);
             return { ok: false, detail };
           }

@@ -13,9 +13,9 @@ import { closeSync, existsSync, fdatasync, fdatasyncSync, openSync } from 'node:
 import { DatabaseSync } from 'node:sqlite';
 import { StoreError } from '../../../core/ports/store.ts';
 
-const FOLD_PAGES = 4096; // 16 MiB of WAL between restarts
-const STEPS = 32; // copy steps per restart, so each delays commits by about 1 ms
-const FEW = 8; // SQLite finishes once at most an eighth remains, which takes about 5 ms
+const CHECKPOINT_PAGES = 4096; // 16 MiB of WAL between restarts
+const COPY_STEPS = 32; // copy steps per restart, so each delays commits by about 1 ms
+const REMAINDER_DIVISOR = 8; // SQLite finishes once at most an eighth remains, which takes about 5 ms
 const COMMIT_PAGES = 6; // pages changed by the smallest transaction, apart from its records and entries
 const PAGE_BYTES = 4096;
 const DENSITY_MIN = 1 / 8; // limits an underestimated step to eight times its normal length
@@ -42,7 +42,7 @@ interface WriteAheadLogOptions {
 export class WriteAheadLog {
   readonly #database: DatabaseSync;
   readonly #path: string;
-  readonly #foldPages: number;
+  readonly #checkpointPages: number;
   readonly #syncFile: NonNullable<WriteAheadLogOptions['syncFile']>;
   readonly #log: number;
   #file: number | null = null;
@@ -58,8 +58,8 @@ export class WriteAheadLog {
   readonly #inlineSyncMsMax: number;
   /** Moving average of the time that a sync takes. */
   #syncMs = 0;
-  #holds = 0;
-  #isHeld = false;
+  #pinCount = 0;
+  #isPinned = false;
   /** True if pages were copied to the database file and may not be synced yet. */
   #isCopied = false;
   #isSyncingFile = false;
@@ -70,11 +70,11 @@ export class WriteAheadLog {
    * Takes over syncing for a connection that SQLite synced until now. SQLite has no lock on the WAL file, so opening it is safe.
    */
   constructor(database: DatabaseSync, path: string, options: WriteAheadLogOptions = {}) {
-    const { foldPages = FOLD_PAGES, syncFile = fdatasync, inlineSyncMsMax = INLINE_SYNC_MS_MAX } = options;
+    const { foldPages = CHECKPOINT_PAGES, syncFile = fdatasync, inlineSyncMsMax = INLINE_SYNC_MS_MAX } = options;
     this.#inlineSyncMsMax = inlineSyncMsMax;
     this.#database = database;
     this.#path = path;
-    this.#foldPages = foldPages;
+    this.#checkpointPages = foldPages;
     this.#syncFile = syncFile;
     // From now on `sync` provides durability, and SQLite checkpoints automatically only if the disk cannot keep up.
     database.exec(`PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = ${foldPages * 8};`);
@@ -91,14 +91,14 @@ export class WriteAheadLog {
 
   /** Calls back when every transaction so far is durable. On a fast disk, it does so synchronously. */
   sync(done: (error: Error | null) => void): void {
-    const copies = this.#pages >= this.#foldPages / STEPS && !this.#isSyncingFile && this.#hold();
-    const holds = this.#holds;
+    const copies = this.#pages >= this.#checkpointPages / COPY_STEPS && !this.#isSyncingFile && this.#pin();
+    const pinCount = this.#pinCount;
     const start = performance.now();
     const synced = (error: Error | null): void => {
       this.#syncMs += (performance.now() - start - this.#syncMs) / 4;
       done(error ?? this.#failure);
       // `done` may have moved the pin to pages that are not durable yet, or closed the log.
-      if (copies && error === null && this.#isHeld && holds === this.#holds) this.#copy();
+      if (copies && error === null && this.#isPinned && pinCount === this.#pinCount) this.#copy();
     };
     if (this.#syncMs >= this.#inlineSyncMsMax) return fdatasync(this.#log, synced);
     let failure: Error | null = null;
@@ -116,18 +116,18 @@ export class WriteAheadLog {
 
   /** Checkpoints and truncates the WAL, which until then still contains deleted data. Throws if a reader prevents that. */
   empty(): void {
-    this.#letGo();
+    this.#unpin();
     if (this.#database.prepare('PRAGMA wal_checkpoint(TRUNCATE)').get()!['busy'] !== 0)
       throw new StoreError(
         'busy',
         `${this.#path} is being read: deleted data stays in its files until the store is next opened and closed without a reader`,
       );
-    this.#startOver();
+    this.#resetEstimates();
   }
 
   /** Also closes the database, because closing our descriptor of its file any earlier would release SQLite's locks. */
   close(): void {
-    this.#letGo();
+    this.#unpin();
     this.#reader?.close();
     this.#database.close();
     closeSync(this.#log);
@@ -138,22 +138,22 @@ export class WriteAheadLog {
   /**
    * Pins the WAL at its current end. Returns false if no connection can be opened, leaving SQLite's automatic checkpoint to act.
    */
-  #hold(): boolean {
+  #pin(): boolean {
     try {
       this.#reader ??= new DatabaseSync(this.#path, { readOnly: true });
     } catch {
       return false;
     }
     // No write can happen between the two transactions.
-    this.#reader.exec(`${this.#isHeld ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`);
-    this.#isHeld = true;
-    this.#holds += 1;
+    this.#reader.exec(`${this.#isPinned ? 'COMMIT; ' : ''}BEGIN; SELECT 1 FROM sqlite_schema;`);
+    this.#isPinned = true;
+    this.#pinCount += 1;
     this.#pages = 0;
     return true;
   }
 
   #copy(): void {
-    if (!this.#fold('OFF')) return;
+    if (!this.#checkpoint('OFF')) return;
     this.#isCopied = true;
     this.#file ??= openSync(this.#path, 'r+');
     this.#isSyncingFile = true;
@@ -163,15 +163,15 @@ export class WriteAheadLog {
       this.#failure = error;
       if (error !== null || !this.#isCopied) return;
       this.#isCopied = false;
-      if (this.#allPages < this.#foldPages || this.#pages > this.#foldPages / FEW) return; // another step follows
-      this.#letGo();
-      this.#fold('NORMAL');
-      this.#startOver();
+      if (this.#allPages < this.#checkpointPages || this.#pages > this.#checkpointPages / REMAINDER_DIVISOR) return; // another step follows
+      this.#unpin();
+      this.#checkpoint('NORMAL');
+      this.#resetEstimates();
     });
   }
 
   /** Runs a passive checkpoint. Returns false if the file cannot grow, which is harmless because the WAL still has everything. */
-  #fold(synchronous: 'OFF' | 'NORMAL'): boolean {
+  #checkpoint(synchronous: 'OFF' | 'NORMAL'): boolean {
     try {
       this.#database.exec(`PRAGMA synchronous = ${synchronous}`);
       const frames = Number(this.#database.prepare('PRAGMA wal_checkpoint(PASSIVE)').get()!['log']);
@@ -186,14 +186,14 @@ export class WriteAheadLog {
   }
 
   /** Releases the pin. The WAL may then restart, so the pages copied from it must be synced first. */
-  #letGo(): void {
+  #unpin(): void {
     if (this.#isCopied) fdatasyncSync(this.#file!);
-    if (this.#isHeld) this.#reader!.exec('COMMIT');
+    if (this.#isPinned) this.#reader!.exec('COMMIT');
     this.#isCopied = false;
-    this.#isHeld = false;
+    this.#isPinned = false;
   }
 
-  #startOver(): void {
+  #resetEstimates(): void {
     this.#pages = 0;
     this.#allPages = 0;
     this.#worstPages = 0;

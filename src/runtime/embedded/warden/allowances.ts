@@ -7,13 +7,13 @@
 import { writeFileSync } from 'node:fs';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Account } from '../exec.ts';
-import { type Uses, usesOf } from './process-table.ts';
+import { type ResourceUsage, measureUsage } from './process-table.ts';
 
-const LOOK_MS = 250; // a program that allocates 2 GB/s overshoots by 0.5 GB before it is seen
-const WATCHED = ['memory', 'processes', 'files'] as const;
-const FIRST_TO_GO = '500'; // on a scale to 1000; other processes have 0
+const SAMPLE_MS = 250; // a program that allocates 2 GB/s overshoots by 0.5 GB before it is seen
+const WATCHED_RESOURCES = ['memory', 'processes', 'files'] as const;
+const OOM_SCORE_ADJ = '500'; // on a scale to 1000; other processes have 0
 
-export interface Watched {
+export interface WatchedProgram {
   readonly pid: number;
   readonly execution: string;
   readonly accounts: readonly Account[];
@@ -22,24 +22,24 @@ export interface Watched {
 }
 
 /** Returns the program to kill for each account that is over its limit. `running` must be in order of starting. */
-export function overdrawn<T extends Pick<Watched, 'pid' | 'accounts'>>(
+export function findOverLimit<T extends Pick<WatchedProgram, 'pid' | 'accounts'>>(
   running: readonly T[],
-  uses: ReadonlyMap<number, Uses>,
+  uses: ReadonlyMap<number, ResourceUsage>,
 ): { readonly who: T; readonly over: work.Over; readonly shared: boolean }[] {
-  const accounts = new Map<string, { readonly account: Account; readonly users: T[]; readonly sum: Uses }>();
-  for (const one of running) {
-    const own = uses.get(one.pid);
+  const accounts = new Map<string, { readonly account: Account; readonly users: T[]; readonly sum: ResourceUsage }>();
+  for (const program of running) {
+    const own = uses.get(program.pid);
     if (own === undefined) continue;
-    for (const account of one.accounts) {
+    for (const account of program.accounts) {
       const key = `${account.scope}/${account.who}`;
       let known = accounts.get(key);
       if (known === undefined) accounts.set(key, (known = { account, users: [], sum: { memory: 0, processes: 0, files: 0 } }));
-      known.users.push(one);
-      for (const what of WATCHED) known.sum[what] += own[what];
+      known.users.push(program);
+      for (const what of WATCHED_RESOURCES) known.sum[what] += own[what];
     }
   }
   return [...accounts.values()].flatMap(({ account: { scope, who, allowance }, users, sum }) => {
-    const what = WATCHED.find((each) => sum[each] > (allowance[each] ?? Infinity));
+    const what = WATCHED_RESOURCES.find((each) => sum[each] > (allowance[each] ?? Infinity));
     if (what === undefined) return [];
     const over: work.Over = { scope, who, what, used: sum[what], max: allowance[what]! };
     return [{ who: users.at(-1)!, over, shared: users.length > 1 }];
@@ -47,30 +47,30 @@ export function overdrawn<T extends Pick<Watched, 'pid' | 'accounts'>>(
 }
 
 export class AllowanceWatch {
-  readonly #running = new Set<Watched>();
+  readonly #running = new Set<WatchedProgram>();
   #timer: NodeJS.Timeout | null = null;
 
-  add(one: Watched): void {
+  add(program: WatchedProgram): void {
     try {
-      writeFileSync(`/proc/${one.pid}/oom_score_adj`, FIRST_TO_GO);
+      writeFileSync(`/proc/${program.pid}/oom_score_adj`, OOM_SCORE_ADJ);
     } catch {
       // There is no /proc, or the process has exited.
     }
-    this.#running.add(one);
-    this.#timer ??= setInterval(() => void this.#look(), LOOK_MS);
+    this.#running.add(program);
+    this.#timer ??= setInterval(() => void this.#sample(), SAMPLE_MS);
   }
 
-  remove(one: Watched): void {
-    this.#running.delete(one);
+  remove(program: WatchedProgram): void {
+    this.#running.delete(program);
     if (this.#running.size > 0 || this.#timer === null) return;
     clearInterval(this.#timer);
     this.#timer = null;
   }
 
-  async #look(): Promise<void> {
+  async #sample(): Promise<void> {
     const running = [...this.#running];
     const withFiles = running.some(({ accounts }) => accounts.some(({ allowance }) => allowance.files !== undefined));
-    const uses = await usesOf(running, withFiles);
-    for (const { who, over, shared } of overdrawn(running, uses)) if (this.#running.has(who)) who.over(over, shared);
+    const uses = await measureUsage(running, withFiles);
+    for (const { who, over, shared } of findOverLimit(running, uses)) if (this.#running.has(who)) who.over(over, shared);
   }
 }

@@ -9,8 +9,8 @@ import { dirname, join } from 'node:path';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import type { Sandbox } from '../exec.ts';
 import { entryAt, within } from '../paths.ts';
-import type { Planned } from './mount-plan.ts';
-import { escaped, type Mount } from './mount-table.ts';
+import type { PlannedMount } from './mount-plan.ts';
+import { escapeMountPath, type Mount } from './mount-table.ts';
 
 export interface Backend {
   /** `plain` is util-linux as root, `user` is util-linux in a user namespace, and `bwrap` is bubblewrap. */
@@ -26,7 +26,7 @@ export interface Launch {
   readonly cwd: string;
   readonly sandbox: Sandbox;
   /** Empty unless the mode is `full`. */
-  readonly plan: readonly Planned[];
+  readonly plan: readonly PlannedMount[];
   readonly mounts: readonly Mount[];
   /** A directory with the file `empty` and a template `dev` directory (see `DEVICES` and `DEVICE_LINKS`). */
   readonly fixtures: string;
@@ -51,7 +51,7 @@ const STAGE = '/dev/shm';
 export const INIT: string = 'trap : INT TERM; exec 9>&2 2>/dev/null; echo >&3; exec 3>&-; (exec "$@" 2>&9 9>&-); exit $?';
 
 /** Returns the arguments to prepend to the program's command line. */
-export function launcher(backend: Backend, launch: Launch): string[] {
+export function sandboxLauncher(backend: Backend, launch: Launch): string[] {
   if (backend.kind === 'bwrap') return bwrapArguments(backend, launch);
   const { mode, network, ports = [] } = launch.sandbox;
   const script = [
@@ -59,7 +59,7 @@ export function launcher(backend: Backend, launch: Launch): string[] {
     ...(mode === 'full' ? mountCommands(backend, launch) : []),
     ...(network ? [] : [backend.loopback]),
     ...(network || ports.every((port) => port >= 1024) ? [] : ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start']),
-    ...(mode === 'full' ? closingCommands(backend, launch) : []),
+    ...(mode === 'full' ? applyMountsCommands(backend, launch) : []),
     `cd ${singleQuoted(launch.cwd)}`, // re-resolves the working directory on the new mounts
     dropPrivileges(backend, launch.prelude + INIT),
   ];
@@ -84,17 +84,17 @@ function dropPrivileges({ kind, tools }: Backend, init: string): string {
   const inner = `/bin/sh -c ${singleQuoted(init)} skein-init "$@"`;
   if (kind === 'plain') return `exec ${drop} --bounding-set=-all -- ${inner}`;
   // A second user namespace restores the user's id (some agents refuse to run as root) and locks every mount of the first.
-  const again = `exec ${tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
-  return `${again} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
+  const secondNamespace = `exec ${tools.unshare} --user --map-user=${uid} --map-group=${process.getgid!()} --`;
+  return `${secondNamespace} ${drop} ${uid === 0 ? '--bounding-set=-all ' : ''}-- ${inner}`;
 }
 
-const bind = (from: string, to: string, how = 'rbind'): string => `${escaped(from)} ${escaped(to)} none ${how} 0 0`;
+const bind = (from: string, to: string, how = 'rbind'): string => `${escapeMountPath(from)} ${escapeMountPath(to)} none ${how} 0 0`;
 
 /** Returns a read-only remount entry. It repeats the known flags, because a user namespace may not clear them. */
 function readOnly(path: string, flags: string): string {
   const kept = flags.split(',').filter((flag) => KEPT_FLAGS.has(flag));
   // `mount -a` skips an entry for `/`.
-  return `read-only ${path === '/' ? '/.' : escaped(path)} none ${['remount', 'bind', 'ro', ...kept].join(',')} 0 0`;
+  return `read-only ${path === '/' ? '/.' : escapeMountPath(path)} none ${['remount', 'bind', 'ro', ...kept].join(',')} 0 0`;
 }
 
 /**
@@ -102,7 +102,7 @@ function readOnly(path: string, flags: string): string {
  * make the machine's mounts read-only, and mount the plan. One `mount -a` then applies it, since each process would cost 2 ms.
  */
 function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): string[] {
-  const [before, closing, after, placed]: [string[], string[], string[], string[]] = [[], [], [], []];
+  const [before, readOnlyRemounts, after, placed]: [string[], string[], string[], string[]] = [[], [], [], []];
   const directories = [`${STAGE}/tmp`, `${STAGE}/shm`, `${STAGE}/dev`];
   const files: string[] = [];
   const create = (path: string, isDirectory: boolean): string => {
@@ -111,39 +111,39 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     if (!isDirectory) files.push(path);
     return path;
   };
-  const setAside = (phase: string[], source: string, isDirectory = true): string => {
+  const bindIntoStage = (phase: string[], source: string, isDirectory = true): string => {
     const at = create(`${STAGE}/${before.length + after.length}`, isDirectory);
     phase.push(bind(source, at));
     return at;
   };
-  const backing = new Map<Planned | undefined, string>();
+  const backing = new Map<PlannedMount | undefined, string>();
   const parents = new Set(plan.map((entry) => entry.parent));
   // A writable directory with no other entry above or below it is simply bound onto itself.
-  const isInPlace = (entry: Planned): boolean =>
+  const isInPlace = (entry: PlannedMount): boolean =>
     entry.kind === 'writable' && entry.source === entry.path && entry.parent === undefined && !parents.has(entry);
   const hidden = create(`${STAGE}/hidden`, true);
   const blank = { directory: create(`${hidden}/directory`, true), file: create(`${hidden}/file`, false) };
-  closing.push(bind(hidden, hidden, 'bind'), readOnly(hidden, 'nosuid,nodev,relatime'));
+  readOnlyRemounts.push(bind(hidden, hidden, 'bind'), readOnly(hidden, 'nosuid,nodev,relatime'));
 
   for (const [index, entry] of plan.entries()) {
     const { path, parent, isDirectory } = entry;
     if (backing.has(parent)) create(backing.get(parent)! + path.slice(parent!.path.length), isDirectory);
     if (entry.kind === 'writable') {
       if (isInPlace(entry)) before.push(bind(path, path));
-      else placed.push(bind(setAside(before, entry.source, isDirectory), path));
+      else placed.push(bind(bindIntoStage(before, entry.source, isDirectory), path));
     } else if (entry.kind === 'read-only') {
-      placed.push(bind(setAside(after, entry.source, isDirectory), path));
+      placed.push(bind(bindIntoStage(after, entry.source, isDirectory), path));
     } else if (entry.kind === 'layer') {
       const { cache } = entry;
-      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) => setAside(after, source));
-      const scratch = cache === undefined ? `${STAGE}/layer${index}` : setAside(before, cache.scratch);
+      const lower = [...(cache?.seed === undefined ? [] : [cache.seed]), path].map((source) => bindIntoStage(after, source));
+      const scratch = cache === undefined ? `${STAGE}/layer${index}` : bindIntoStage(before, cache.scratch);
       if (cache === undefined) for (const name of ['upper', 'work']) create(`${scratch}/${name}`, true);
       const options = [
         `lowerdir=${lower.join(':')},upperdir=${scratch}/upper,workdir=${scratch}/work,nosuid,nodev`,
         ...(cache === undefined ? [] : ['volatile']), // otherwise unmounting syncs the whole disk
         ...(backend.kind === 'user' ? ['userxattr'] : []), // the default `trusted.*` attributes need real root
       ];
-      placed.push(`skein-layer ${escaped(path)} overlay ${options.join(',')} 0 0`);
+      placed.push(`skein-layer ${escapeMountPath(path)} overlay ${options.join(',')} 0 0`);
     } else if (entry.kind === 'temp' || parents.has(entry)) {
       backing.set(entry, entry.kind === 'temp' ? `${STAGE}/tmp` : create(`${hidden}/${index}`, true));
       placed.push(bind(backing.get(entry)!, path, 'bind'));
@@ -151,7 +151,7 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
   }
   for (const { path, flags, reachable } of mounts) {
     if (!reachable || flags.startsWith('ro') || within(path, '/dev') || within(path, '/proc') || entryAt(path) === null) continue;
-    if (!plan.some((entry) => isInPlace(entry) && within(path, entry.path))) closing.push(readOnly(path, flags));
+    if (!plan.some((entry) => isInPlace(entry) && within(path, entry.path))) readOnlyRemounts.push(readOnly(path, flags));
   }
   const dev = `${STAGE}/dev`;
   after.push(
@@ -170,7 +170,7 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     `LC_ALL=C ${mount} -n -c -t tmpfs -o mode=755,size=1g,nosuid,nodev skein ${STAGE}`,
     `LC_ALL=C ${mkdir} -p -m 1777 ${[...new Set(directories)].map(singleQuoted).join(' ')}`,
     ...files.map((path) => `true >${singleQuoted(path)}`),
-    `printf '%s\\n' ${[...before, ...closing, ...after, ...placed].map(singleQuoted).join(' ')} >${STAGE}/fstab`,
+    `printf '%s\\n' ${[...before, ...readOnlyRemounts, ...after, ...placed].map(singleQuoted).join(' ')} >${STAGE}/fstab`,
   ];
 }
 
@@ -178,8 +178,8 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
  * Returns commands that apply the fstab and verify the result. `mount -a` silently skips what it considers mounted, and a mount
  * may have appeared since the mount table was read. A mount may stay writable only if the plan says so or it is unreachable.
  */
-function closingCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
-  const pattern = (path: string): string => escaped(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');
+function applyMountsCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
+  const pattern = (path: string): string => escapeMountPath(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');
   const trees = ['/dev', '/proc', ...plan.filter(({ kind }) => kind === 'writable').map(({ path }) => path)];
   const points = [
     ...plan.filter(({ kind }) => kind === 'layer' || kind === 'temp'),
@@ -194,7 +194,7 @@ function closingCommands({ tools }: Backend, { plan, mounts }: Launch): string[]
 }
 
 function bwrapArguments({ tools }: Backend, { cwd, sandbox, plan, fixtures, prelude }: Launch): string[] {
-  const mount = (entry: Planned): string[] => {
+  const mount = (entry: PlannedMount): string[] => {
     const { path } = entry;
     if (entry.kind === 'writable') return ['--bind', entry.source, path];
     if (entry.kind === 'read-only') return ['--ro-bind', entry.source, path];

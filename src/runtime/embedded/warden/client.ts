@@ -15,20 +15,20 @@ import type { Exec, ExecOptions, ExecResult } from '../exec.ts';
 import { socketHome } from '../places.ts';
 import { cleanUp } from './record.ts';
 import type { HaltWatchSettings } from '../halt/watch.ts';
-import type { WardenSettings } from './main.ts';
+import type { SupervisorSettings } from './main.ts';
 import {
-  type Cleaned,
+  type CleanupCounts,
   CREDIT_BYTES,
   FRAME,
   FRAME_BYTES_MAX,
   frameReader,
   jsonFrame,
   type ToHost,
-  type ToWarden,
-  type WardenStatus,
+  type ToSupervisor,
+  type SupervisorStatus,
 } from './wire.ts';
 
-export interface WardenOptions {
+export interface SupervisorOptions {
   /** The run's number, passed to programs as `SKEIN_RUN`. */
   readonly run: string;
   /**
@@ -40,14 +40,14 @@ export interface WardenOptions {
   /** Time between SIGTERM and SIGKILL. Default: 2,000 ms. */
   readonly graceMs?: number;
   /** Called after a killed supervisor was replaced, with the leftover processes that its successor killed. */
-  readonly onRestart?: (cleaned: Cleaned) => void;
+  readonly onRestart?: (cleaned: CleanupCounts) => void;
   /** Called on a halt, whether it came through the halt record or the control socket. */
   readonly onHalt?: (why: string) => void;
   /** The halt record to watch. Without it, only the control socket and the host can halt the supervisor. */
   readonly halt?: HaltWatchSettings;
 }
 
-export interface WardenClient {
+export interface SupervisorClient {
   readonly exec: Exec;
   /** The pid of the current supervisor. */
   readonly pid: number;
@@ -56,9 +56,9 @@ export interface WardenClient {
    */
   readonly socket: string;
   /** The processes of an earlier host that the first supervisor found and killed. */
-  readonly cleaned: Cleaned;
+  readonly cleaned: CleanupCounts;
   readonly halted: boolean;
-  status(): Promise<WardenStatus>;
+  status(): Promise<SupervisorStatus>;
   /** Kills all programs and rejects new ones. Resolves with the number of executions killed. */
   halt(): Promise<number>;
   /** Kills the remaining programs and waits for the supervisor to exit. */
@@ -76,10 +76,10 @@ interface Pending {
   resolve(result: ExecResult): void;
 }
 
-interface Live {
+interface SupervisorProcess {
   readonly child: ChildProcess;
   readonly channel: Socket;
-  readonly cleaned: Cleaned;
+  readonly cleaned: CleanupCounts;
 }
 
 const GRACE_MS = 2_000;
@@ -87,12 +87,12 @@ const SOCKET_PATH_BYTES_MAX = 103; // the limit on macOS is 104 including the te
 const STARTS_MAX = 3; // retries cover a start that was killed; a real error fails every time
 const RESTARTS_MAX = 5; // per window; prevents a crash loop
 const RESTARTS_WINDOW_MS = 60_000;
-const PATIENCE_MS = 30_000; // beyond a program's timeout and grace period; a supervisor still silent is stuck
+const UNRESPONSIVE_MS = 30_000; // beyond a program's timeout and grace period; a supervisor still silent is stuck
 const LAUNCH_MS_MAX = 15_000; // a start normally takes 0.1 s
 const INHERITED: ReadonlySet<string> = new Set(
   'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
 ); // deliberately excludes NODE_OPTIONS
-const LAST_WORDS_BYTES_MAX = 4_096;
+const STDERR_BYTES_MAX = 4_096;
 // Keeps the supervisor small. It forks for every program, at a cost proportional to its memory, and computes too little to need
 // an optimizing compiler.
 const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=1', '--no-opt', '--no-maglev', '--single-threaded-gc'];
@@ -117,28 +117,28 @@ function socketPath(directory: string, record: string): string {
 }
 
 /** Starts the supervisor and waits until it has killed any processes left by an earlier host of this run. */
-export async function connectWarden(options: WardenOptions): Promise<WardenClient> {
+export async function connectSupervisor(options: SupervisorOptions): Promise<SupervisorClient> {
   const socket = socketPath(options.sockets ?? socketHome(), options.record);
   const pending = new Map<number, Pending>();
-  const answers = new Map<number, (value: unknown) => void>();
+  const replyHandlers = new Map<number, (value: unknown) => void>();
   const restarts: number[] = [];
   let next = 0;
   let halted = false;
   let closing = false;
-  let broken = '';
-  let live: Live | null = null;
+  let fatalError = '';
+  let live: SupervisorProcess | null = null;
   let ready: Promise<void>;
 
-  const say = (message: ToWarden): void => void (live?.channel.writable === true && live.channel.write(jsonFrame(message)));
+  const send = (message: ToSupervisor): void => void (live?.channel.writable === true && live.channel.write(jsonFrame(message)));
 
-  const failure = (ended: 'cancelled' | 'not-started', error: string, one?: Pending): ExecResult => ({
+  const failure = (ended: 'cancelled' | 'not-started', error: string, execution?: Pending): ExecResult => ({
     ended,
     exitCode: null,
     signalName: null,
     stdout: Buffer.alloc(0),
     stderr: Buffer.alloc(0),
     truncated: false,
-    durationMs: one === undefined ? 0 : Math.round(performance.now() - one.began),
+    durationMs: execution === undefined ? 0 : Math.round(performance.now() - execution.began),
     error,
     retryable: true,
   });
@@ -146,14 +146,14 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
   const onMessage = (message: ToHost): void => {
     switch (message.verb) {
       case 'started': {
-        const one = pending.get(message.id);
-        if (one !== undefined) one.started = true;
+        const execution = pending.get(message.id);
+        if (execution !== undefined) execution.started = true;
         return;
       }
       case 'ended': {
-        const one = pending.get(message.id);
+        const execution = pending.get(message.id);
         pending.delete(message.id);
-        one?.resolve({ ...message.ending, stdout: Buffer.concat(one.stdout), stderr: Buffer.concat(one.stderr) });
+        execution?.resolve({ ...message.ending, stdout: Buffer.concat(execution.stdout), stderr: Buffer.concat(execution.stderr) });
         return;
       }
       case 'halted':
@@ -161,8 +161,8 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         options.onHalt?.(message.why);
         return;
       case 'answer':
-        answers.get(message.request)?.(message.value);
-        answers.delete(message.request);
+        replyHandlers.get(message.request)?.(message.value);
+        replyHandlers.delete(message.request);
         return;
       case 'ready':
         return; // handled in `launch`
@@ -170,20 +170,20 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
   };
 
   const onBytes = (kind: number, id: number, bytes: Buffer): void => {
-    const one = pending.get(id);
+    const execution = pending.get(id);
     if (kind === FRAME.live || kind === FRAME.liveErrors) {
-      (kind === FRAME.live ? one?.options.onStdout : one?.options.onStderr)?.(bytes);
+      (kind === FRAME.live ? execution?.options.onStdout : execution?.options.onStderr)?.(bytes);
       // Acknowledge small chunks in batches, because a message for each would cost more than the chunk itself.
-      if (one === undefined || (one.owed += bytes.length) < CREDIT_BYTES / 4) return;
-      say({ verb: 'credit', id, bytes: one.owed });
-      one.owed = 0;
-    } else if (kind === FRAME.stdout) one?.stdout.push(bytes);
-    else one?.stderr.push(bytes);
+      if (execution === undefined || (execution.owed += bytes.length) < CREDIT_BYTES / 4) return;
+      send({ verb: 'credit', id, bytes: execution.owed });
+      execution.owed = 0;
+    } else if (kind === FRAME.stdout) execution?.stdout.push(bytes);
+    else execution?.stderr.push(bytes);
   };
 
-  const launch = (): Promise<Live> =>
+  const launch = (): Promise<SupervisorProcess> =>
     new Promise((resolve, reject) => {
-      const settings: WardenSettings = {
+      const settings: SupervisorSettings = {
         run: options.run,
         record: options.record,
         socket,
@@ -198,65 +198,65 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         env: { ...Object.fromEntries(Object.entries(process.env).filter(([name]) => INHERITED.has(name))), ...compileCache() },
       });
       const channel = child.stdio[3] as Socket;
-      let words = '';
-      let started: Live | null = null;
-      child.stderr!.on('data', (chunk: Buffer) => (words = (words + chunk.toString()).slice(-LAST_WORDS_BYTES_MAX)));
+      let stderrText = '';
+      let started: SupervisorProcess | null = null;
+      child.stderr!.on('data', (chunk: Buffer) => (stderrText = (stderrText + chunk.toString()).slice(-STDERR_BYTES_MAX)));
       const timer = setTimeout(() => child.kill('SIGKILL'), LAUNCH_MS_MAX);
       channel.on('error', () => undefined); // the child's `close` event follows
       channel.on(
         'data',
         frameReader({
           json: (message) => {
-            const said = message as ToHost;
-            if (said.verb !== 'ready') return onMessage(said);
+            const incoming = message as ToHost;
+            if (incoming.verb !== 'ready') return onMessage(incoming);
             clearTimeout(timer);
-            started = { child, channel, cleaned: said.cleaned };
+            started = { child, channel, cleaned: incoming.cleaned };
             resolve(started);
           },
           bytes: onBytes,
         }),
       );
       let gone = false;
-      const over = (): void => {
+      const onExit = (): void => {
         clearTimeout(timer);
         if (gone) return;
         gone = true;
         reject(
           new Error(
-            `the process supervisor did not start: ${words.trim() || (child.signalCode === null ? 'no reason given' : `it was killed by ${child.signalCode}`)}`,
+            `the process supervisor did not start: ${stderrText.trim() || (child.signalCode === null ? 'no reason given' : `it was killed by ${child.signalCode}`)}`,
           ),
         );
-        if (started !== null && live === started) lost(words);
+        if (started !== null && live === started) onSupervisorLost(stderrText);
       };
       child.once('error', (cause) => {
-        words ||= cause.message;
-        over();
+        stderrText ||= cause.message;
+        onExit();
       });
-      child.once('close', over); // fires after all of its output has been read
+      child.once('close', onExit); // fires after all of its output has been read
     });
 
   /** Handles the unexpected death of the supervisor. */
-  const lost = (words: string): void => {
+  const onSupervisorLost = (stderrText: string): void => {
     live = null;
-    for (const done of answers.values()) done(null);
-    answers.clear();
+    for (const done of replyHandlers.values()) done(null);
+    replyHandlers.clear();
     if (closing) return;
     const orphans = [...pending.values()];
     pending.clear();
-    ready = relaunch(words).finally(() => {
-      for (const one of orphans) {
-        one.resolve(
+    ready = relaunch(stderrText).finally(() => {
+      for (const execution of orphans) {
+        execution.resolve(
           failure(
-            one.started ? 'cancelled' : 'not-started',
+            execution.started ? 'cancelled' : 'not-started',
             'the process supervisor was killed, which stopped its programs: run the command again',
-            one,
+            execution,
           ),
         );
       }
     });
   };
 
-  const relaunch = async (words: string): Promise<void> => {
+  const relaunch = async (stderrText: string): Promise<void> => {
     for (;;) {
       const now = performance.now();
       while (restarts.length > 0 && now - restarts[0]! > RESTARTS_WINDOW_MS) restarts.shift();
@@ -268,10 +268,10 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         options.onRestart?.(live.cleaned);
         return;
       } catch (cause) {
-        words = (cause as Error).message;
+        stderrText = (cause as Error).message;
       }
     }
-    broken = `the process supervisor died ${RESTARTS_MAX} times within a minute (${words.trim() || 'killed'}): find out what kills it, then resume the run`;
+    fatalError = `the process supervisor died ${RESTARTS_MAX} times within a minute (${stderrText.trim() || 'killed'}): find out what kills it, then resume the run`;
     await cleanUp(options.record).catch(() => undefined); // no supervisor is left to kill the programs
   };
 
@@ -289,7 +289,7 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
   const exec: Exec = async (argv, given) => {
     const began = performance.now();
     await ready;
-    if (closing || broken !== '') return failure('not-started', closing ? 'the process supervisor is closed' : broken);
+    if (closing || fatalError !== '') return failure('not-started', closing ? 'the process supervisor is closed' : fatalError);
     if (given.signal?.aborted === true) return { ...failure('cancelled', ''), retryable: false };
     const { signal, onStdout, onStderr, label = argv[0] ?? '', ...rest } = given;
     next += 1;
@@ -309,27 +309,27 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
         retryable: false,
       };
     }
-    const cancel = (): void => say({ verb: 'cancel', id });
+    const cancel = (): void => send({ verb: 'cancel', id });
     signal?.addEventListener('abort', cancel, { once: true });
-    const patience = given.timeoutMs + (options.graceMs ?? GRACE_MS) + PATIENCE_MS;
-    const silent = setTimeout(() => live?.child.kill('SIGKILL'), patience); // its successor kills the programs that it started
+    const deadlineMs = given.timeoutMs + (options.graceMs ?? GRACE_MS) + UNRESPONSIVE_MS;
+    const watchdog = setTimeout(() => live?.child.kill('SIGKILL'), deadlineMs); // its successor kills the programs that it started
     const result = await new Promise<ExecResult>((resolve) => {
       pending.set(id, { options: given, stdout: [], stderr: [], began, started: false, owed: 0, resolve });
       live?.channel.write(frame);
     });
-    clearTimeout(silent);
+    clearTimeout(watchdog);
     signal?.removeEventListener('abort', cancel);
     return result;
   };
 
-  const ask = async <T>(verb: 'status' | 'halt', none: T): Promise<T> => {
+  const query = async <T>(verb: 'status' | 'halt', fallback: T): Promise<T> => {
     await ready;
-    if (live === null) return none;
+    if (live === null) return fallback;
     next += 1;
     const request = next;
     return new Promise<T>((resolve) => {
-      answers.set(request, (value) => resolve((value as T | null) ?? none));
-      say({ verb, request });
+      replyHandlers.set(request, (value) => resolve((value as T | null) ?? fallback));
+      send({ verb, request });
     });
   };
 
@@ -343,10 +343,10 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
     get halted() {
       return halted;
     },
-    status: () => ask<WardenStatus>('status', { pid: 0, run: options.run, halted, processes: [] }),
+    status: () => query<SupervisorStatus>('status', { pid: 0, run: options.run, halted, processes: [] }),
     halt: () => {
       halted = true;
-      return ask('halt', 0);
+      return query('halt', 0);
     },
     async close() {
       await ready;
@@ -355,11 +355,11 @@ export async function connectWarden(options: WardenOptions): Promise<WardenClien
       const { child } = live;
       const gone = new Promise<void>((resolve) => void child.once('exit', () => resolve()));
       if (child.exitCode === null && child.signalCode === null) {
-        say({ verb: 'close' });
+        send({ verb: 'close' });
         await gone;
       }
-      for (const one of pending.values())
-        one.resolve(failure(one.started ? 'cancelled' : 'not-started', 'the process supervisor was closed', one));
+      for (const execution of pending.values())
+        execution.resolve(failure(execution.started ? 'cancelled' : 'not-started', 'the process supervisor was closed', execution));
       pending.clear();
     },
   };

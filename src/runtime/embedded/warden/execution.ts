@@ -11,19 +11,19 @@ import { accessSync, constants, existsSync, readFileSync, statSync } from 'node:
 import { join, resolve as resolvePath } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Kept } from '../exec.ts';
-import type { AllowanceWatch, Watched } from './allowances.ts';
-import { killMarked, lowerPriority, MARKER, marking, signalGroup, signalMembers, startOf } from './process-table.ts';
+import { HeadTailBuffer } from '../exec.ts';
+import type { AllowanceWatch, WatchedProgram } from './allowances.ts';
+import { killMarked, lowerPriority, MARKER, markCommand, signalGroup, signalMembers, readStartTime } from './process-table.ts';
 import { closeWriters, outputPipes } from './pipes.ts';
-import type { Record } from './record.ts';
+import type { ProcessRecord } from './record.ts';
 import { sandboxed } from './sandbox.ts';
-import type { Held } from './shell-pool.ts';
-import { CREDIT_BYTES, type Ending, FRAME, type StartRequest } from './wire.ts';
+import type { HeldProcess } from './shell-pool.ts';
+import { CREDIT_BYTES, type ExecutionOutcome, FRAME, type StartRequest } from './wire.ts';
 
-export interface Surroundings {
+export interface ExecutionContext {
   readonly run: string;
   readonly execution: string;
-  readonly record: Record;
+  readonly record: ProcessRecord;
   /** A directory for named pipes, which are unlinked as soon as they are open. */
   readonly pipes: string;
   readonly graceMs: number;
@@ -34,7 +34,7 @@ export interface Surroundings {
    */
   readonly started: () => Promise<void>;
   readonly live: (kind: number, chunk: Buffer) => void;
-  readonly ended: (ending: Ending, stdout: Buffer, stderr: Buffer) => void;
+  readonly ended: (ending: ExecutionOutcome, stdout: Buffer, stderr: Buffer) => void;
 }
 
 export interface Execution {
@@ -45,9 +45,9 @@ export interface Execution {
   readonly runningMs: number;
   credit(bytes: number): void;
   /** Sends SIGTERM or the request's `stopSignal`, and SIGKILL after the grace period. */
-  stop(why: Ending['ended']): void;
+  stop(why: ExecutionOutcome['ended']): void;
   /** Sends SIGKILL immediately. The last argument is true if the program is not at fault, so that the caller may retry it. */
-  kill(why: Ending['ended'], error?: string, again?: boolean): void;
+  kill(why: ExecutionOutcome['ended'], error?: string, retry?: boolean): void;
   /**
    * Kills the program because of a halt or a dead host. A program that may have redeemed its refresh token first gets a moment to
    * save the new one, or the user would be logged out. Resolves when the signal is sent.
@@ -58,9 +58,9 @@ export interface Execution {
 }
 
 // The shell script that holds a child. `read` waits for a newline from the supervisor, and fails if the pipe breaks first.
-export const HELD: string = 'IFS= read -r go <&3 || exit 125; exec 3<&-; exec "$@"';
-const HELD_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // the sandbox closes fd 3 itself
-const SET_UPS_MAX = 4; // a concurrent mount change fails a sandbox setup, but rarely three in a row
+export const WAIT_FOR_RELEASE: string = 'IFS= read -r go <&3 || exit 125; exec 3<&-; exec "$@"';
+const WAIT_FOR_RELEASE_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // the sandbox closes fd 3 itself
+const SETUP_ATTEMPTS_MAX = 4; // a concurrent mount change fails a sandbox setup, but rarely three in a row
 const COMMAND_CHARACTERS_MAX = 500; // the command is stored in the record for display only
 // How long to read output after the group has ended. The pipes close sooner unless an escaped process keeps them open.
 const DRAIN_MS_MAX = 1_000;
@@ -93,7 +93,7 @@ function isExecutable(path: string): boolean {
 type Command = { readonly ok: true; readonly path: string } | { readonly ok: false; readonly why: string };
 
 /** Resolves `argv[0]` to an executable file, or returns why the program cannot start. */
-function commandOf(request: StartRequest): Command {
+function resolveExecutable(request: StartRequest): Command {
   const [command] = request.argv;
   if (command === undefined || command === '') return { ok: false, why: 'no command given' };
   try {
@@ -123,21 +123,21 @@ function readLogins({ refresh }: StartRequest): string {
 }
 
 /** Starts a program and returns its handle. The result is reported through the `ended` callback. */
-export function begin(request: StartRequest, around: Surroundings): Execution {
+export function startExecution(request: StartRequest, context: ExecutionContext): Execution {
   const began = performance.now();
-  let stdout = new Kept(request.keepBytes);
-  let stderr = new Kept(request.keepBytes);
+  let stdout = new HeadTailBuffer(request.keepBytes);
+  let stderr = new HeadTailBuffer(request.keepBytes);
   let tries = 0;
   /** The pid of the process group's leader, or 0 while there is none. */
   let leader = 0;
   let exited = false;
   let output: readonly Readable[] = [];
   let start = '';
-  let why: Ending['ended'] | null = null;
+  let why: ExecutionOutcome['ended'] | null = null;
   let error = '';
   let retryable = false;
-  let over: Ending['over'];
-  let watched: Watched | null = null;
+  let over: ExecutionOutcome['over'];
+  let watched: WatchedProgram | null = null;
   let credit = CREDIT_BYTES;
   let ran = !isSandboxed(request); // a sandbox reports this on fd 3
   let finished = false;
@@ -161,20 +161,20 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   const finish = (exitCode: number | null, signalName: string | null): void => {
     if (finished) return;
     for (const timer of timers) clearTimeout(timer);
-    if (watched !== null) around.allowances.remove(watched);
+    if (watched !== null) context.allowances.remove(watched);
     const problems = [note, release?.() ?? ''].filter((text) => text !== '');
     release = undefined;
     if (ran) for (const text of problems) stderr.add(Buffer.from(`skein: ${text}\n`));
     const [out, err] = [stdout.take(), stderr.take()];
     if (why === null && !ran) {
-      if (tries < SET_UPS_MAX) return again();
+      if (tries < SETUP_ATTEMPTS_MAX) return again();
       why = 'not-started';
       retryable = true;
       error = `${request.argv[0]}: its sandbox could not be set up: ${err.toString('utf8', 0, COMMAND_CHARACTERS_MAX).trim()}`;
     }
     finished = true;
-    if (start !== '') around.record.end(around.execution);
-    around.ended(
+    if (start !== '') context.record.end(context.execution);
+    context.ended(
       {
         ended: why ?? (signalName === null ? 'exit' : 'signal'),
         exitCode,
@@ -189,16 +189,16 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       err,
     );
   };
-  const notStarted = (words: string): void => {
+  const notStarted = (text: string): void => {
     why = 'not-started';
-    error = words;
+    error = text;
     finish(null, null);
   };
-  const group = (signal: NodeJS.Signals): boolean => leader !== 0 && signalGroup(leader, signal);
+  const signalProcessGroup = (signal: NodeJS.Signals): boolean => leader !== 0 && signalGroup(leader, signal);
 
   const self: Execution = {
     request,
-    execution: around.execution,
+    execution: context.execution,
     get pid() {
       return leader;
     },
@@ -216,25 +216,25 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
       why ??= reason;
       if (leader === 0) return;
       const signal = request.stopSignal ?? 'SIGTERM';
-      if (!inNamespace(request)) group(signal);
+      if (!inNamespace(request)) signalProcessGroup(signal);
       else if (ran) signalMembers(leader, signal);
-      else group('SIGKILL'); // the sandbox is still being set up
-      after(around.graceMs, () => group('SIGKILL'));
+      else signalProcessGroup('SIGKILL'); // the sandbox is still being set up
+      after(context.graceMs, () => signalProcessGroup('SIGKILL'));
     },
-    kill(reason, words = '', again = false) {
-      if (why === null) error = words;
+    kill(reason, text = '', retry = false) {
+      if (why === null) error = text;
       why ??= reason;
-      retryable ||= again;
-      group('SIGKILL');
+      retryable ||= retry;
+      signalProcessGroup('SIGKILL');
     },
-    async interrupt(words) {
-      if (why === null) error = words;
+    async interrupt(text) {
+      if (why === null) error = text;
       why ??= 'cancelled';
       retryable = true;
       const deadline = performance.now() + REFRESH_MS_MAX;
       // oxlint-disable-next-line no-await-in-loop -- waits for another process
       while (isRefreshing() && performance.now() < deadline) await sleep(REFRESH_POLL_MS);
-      group('SIGKILL');
+      signalProcessGroup('SIGKILL');
     },
     abandon() {
       release?.();
@@ -242,40 +242,40 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     },
   };
 
-  const take =
-    (kept: Kept, stream: Readable, live: number | null) =>
+  const collectOutput =
+    (kept: HeadTailBuffer, stream: Readable, live: number | null) =>
     (chunk: Buffer): void => {
       kept.add(chunk);
       if (stdout.total + stderr.total > request.outputBytesMax && why === null) self.kill('output-limit');
       if (live === null) return;
-      around.live(live, chunk);
+      context.live(live, chunk);
       credit -= chunk.length;
       if (credit <= 0 && !exited) stream.pause();
     };
 
   const launch = async (): Promise<void> => {
     tries += 1;
-    const command = commandOf(request);
+    const command = resolveExecutable(request);
     if (!command.ok) return notStarted(command.why);
     // Some file systems cannot be part of an overlay, so the last attempt uses none.
     const argv = [command.path, ...request.argv.slice(1)];
-    const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SET_UPS_MAX);
+    const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SETUP_ATTEMPTS_MAX);
     if (!wrapped.ok) return notStarted(wrapped.why);
     ({ release } = wrapped);
     if (why !== null) return finish(null, null); // stopped before a process was started
-    const env = { ...request.env, SKEIN_RUN: around.run, [MARKER]: around.execution };
+    const env = { ...request.env, SKEIN_RUN: context.run, [MARKER]: context.execution };
     const { cwd, stdin } = request;
     const pooled =
       request.plumbing === true && ran
-        ? await (await shellPool()).holdInShell({ argv, cwd, env, stdin, execution: around.execution }, around.pipes)
+        ? await (await shellPool()).holdInShell({ argv, cwd, env, stdin, execution: context.execution }, context.pipes)
         : null;
-    const held = pooled ?? (await hold(wrapped.argv, env));
+    const held = pooled ?? (await spawnHeld(wrapped.argv, env));
     const { pid } = held;
     leader = pid;
     exited = false;
     ({ output } = held);
-    output[0]!.on('data', take(stdout, output[0]!, request.live ? FRAME.live : null));
-    output[1]!.on('data', take(stderr, output[1]!, request.liveErrors ? FRAME.liveErrors : null));
+    output[0]!.on('data', collectOutput(stdout, output[0]!, request.live ? FRAME.live : null));
+    output[1]!.on('data', collectOutput(stderr, output[1]!, request.liveErrors ? FRAME.liveErrors : null));
     const drained = Promise.all(
       output.map((stream) => new Promise<void>((resolve) => void stream.once('close', () => resolve()))),
     );
@@ -283,31 +283,31 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
     void held.ended.then(async ([exitCode, signalName]) => {
       exited = true;
       const isClean = (): boolean => pooled !== null && why === null && signalName === null;
-      if (!isClean()) group('SIGKILL'); // the leader has exited, so kill whatever it left behind
-      await afterwards(drained);
+      if (!isClean()) signalProcessGroup('SIGKILL'); // the leader has exited, so kill whatever it left behind
+      await cleanUpAndDrain(drained);
       if (isClean() && output.every((stream) => stream.readableEnded)) pooled!.reuse();
-      else if (pooled !== null) group('SIGKILL');
+      else if (pooled !== null) signalProcessGroup('SIGKILL');
       leader = 0;
       return finish(exitCode, signalName);
     });
     lowerPriority(pid);
-    start = (await startOf(pid)) ?? '';
+    start = (await readStartTime(pid)) ?? '';
     if (start === '') {
       // The process has exited or `ps` failed. A program is never released without a record.
       self.kill('not-started', `${request.argv[0]}: ended before it was recorded`, true);
       return;
     }
-    const words = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
-    around.record.add({ execution: around.execution, pid, start, label: request.label, command: words });
-    if (why !== null) return void group('SIGKILL'); // stopped while it was held
-    await around.started(); // so that a program the host reports as not started has never run
-    if (why !== null) return void group('SIGKILL');
+    const text = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
+    context.record.add({ execution: context.execution, pid, start, label: request.label, command: text });
+    if (why !== null) return void signalProcessGroup('SIGKILL'); // stopped while it was held
+    await context.started(); // so that a program the host reports as not started has never run
+    if (why !== null) return void signalProcessGroup('SIGKILL');
     after(request.timeoutMs, () => self.stop('timed-out'));
     const { accounts = [] } = request;
     if (accounts.length > 0) {
       watched = {
         pid,
-        execution: around.execution,
+        execution: context.execution,
         accounts,
         over: (found, shared) => {
           if (why !== null) return;
@@ -317,18 +317,18 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
           self.kill(shared ? 'cancelled' : 'over-limit', reason, shared);
         },
       };
-      around.allowances.add(watched);
+      context.allowances.add(watched);
     }
     held.release();
   };
 
   /** Spawns the program, held until `release` is called. Rejects if no process can be created. */
-  const hold = async (argv: readonly string[], env: Readonly<{ [name: string]: string }>): Promise<Omit<Held, 'reuse'>> => {
-    const pipes = request.plumbing === true ? null : await outputPipes(around.pipes);
+  const spawnHeld = async (argv: readonly string[], env: Readonly<{ [name: string]: string }>): Promise<Omit<HeldProcess, 'reuse'>> => {
+    const pipes = request.plumbing === true ? null : await outputPipes(context.pipes);
     output = pipes?.map((pipe) => pipe.reader) ?? [];
     let child: ChildProcess;
     try {
-      child = spawn('/bin/sh', ['-c', marking(around.execution) + (ran ? HELD : HELD_IN_SANDBOX), 'skein-held', ...argv], {
+      child = spawn('/bin/sh', ['-c', markCommand(context.execution) + (ran ? WAIT_FOR_RELEASE : WAIT_FOR_RELEASE_IN_SANDBOX), 'skein-held', ...argv], {
         cwd: request.cwd,
         env,
         detached: true, // a new session, with no terminal and its own process group
@@ -358,29 +358,29 @@ export function begin(request: StartRequest, around: Surroundings): Execution {
   };
 
   /** Kills descendants that left the process group, unless a pid namespace did so, and reads the remaining output. */
-  const afterwards = async (drained: Promise<unknown>): Promise<void> => {
+  const cleanUpAndDrain = async (drained: Promise<unknown>): Promise<void> => {
     resume();
     after(DRAIN_MS_MAX, () => output.forEach((stream) => stream.destroy()));
-    if (!inNamespace(request) && request.plumbing !== true) await killMarked(new Set([around.execution]));
+    if (!inNamespace(request) && request.plumbing !== true) await killMarked(new Set([context.execution]));
     await drained;
   };
 
   const attempt = (): void =>
     void launch().catch((cause: unknown) => {
-      group('SIGKILL');
+      signalProcessGroup('SIGKILL');
       for (const stream of output) stream.destroy();
       notStarted(`${request.argv[0]}: ${cause instanceof Error ? cause.message : String(cause)}`);
     });
   /** Retries after the sandbox setup failed, usually because the machine's mounts changed. The program has not run yet. */
   const again = (): void => {
-    around.record.end(around.execution);
+    context.record.end(context.execution);
     start = '';
-    if (tries === SET_UPS_MAX - 1) {
+    if (tries === SETUP_ATTEMPTS_MAX - 1) {
       const cause = stderr.take().toString('utf8', 0, COMMAND_CHARACTERS_MAX).trim().split('\n')[0];
       note = `the sandbox has no writable layers, so dependencies, caches and HOME were read-only: ${cause}`;
     }
-    stdout = new Kept(request.keepBytes);
-    stderr = new Kept(request.keepBytes);
+    stdout = new HeadTailBuffer(request.keepBytes);
+    stderr = new HeadTailBuffer(request.keepBytes);
     attempt();
   };
   attempt();

@@ -5,7 +5,7 @@
 import { readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isSame, refreshTokens, withRenewedTokens } from '../login-file.ts';
-import { attempt, entriesOf, inDirectory, isNewer, replace, versionOf } from './state-view.ts';
+import { collectErrors, readLoginEntries, inDirectory, isNewer, replace, fileVersion } from './state-view.ts';
 
 /** The user's login file and the program's copy. Both paths have symbolic links resolved. */
 export interface LoginCopy {
@@ -22,9 +22,9 @@ export function recordCopies(directory: string, copies: readonly LoginCopy[]): v
 
 /** Saves the tokens from a dead process's directory. A login that the user has changed since is left alone. */
 export function recoverLogins(directory: string): void {
-  attempt(() => {
+  collectErrors(() => {
     for (const login of JSON.parse(readFileSync(join(directory, RECORD), 'utf8')) as LoginCopy[])
-      if (isNewer(login.copy, login.real)) attempt(() => saveTokens(login, new Set()));
+      if (isNewer(login.copy, login.real)) collectErrors(() => saveTokens(login, new Set()));
   });
 }
 
@@ -34,18 +34,18 @@ export function recoverLogins(directory: string): void {
  * @throws if the user's file cannot be replaced.
  */
 export function saveTokens({ real, copy }: LoginCopy, known: Set<string>): void {
-  const version = versionOf(real);
-  const user = entriesOf(real);
+  const version = fileVersion(real);
+  const user = readLoginEntries(real);
   for (const token of refreshTokens(user)) known.add(token);
-  if (versionOf(copy) === null) return;
+  if (fileVersion(copy) === null) return;
   inDirectory(dirname(copy), (pinned) => {
     // The program may have inserted a symbolic link that leads to a login hidden from it.
     if (readlinkSync(pinned) !== dirname(copy)) return;
-    const renewed = withRenewedTokens(user, entriesOf(join(pinned, basename(copy))), known);
+    const renewed = withRenewedTokens(user, readLoginEntries(join(pinned, basename(copy))), known);
     if (isSame(renewed, user)) return;
     replace(real, (temporary) => {
       writeFileSync(temporary, JSON.stringify(renewed, null, 2), { flag: 'wx', mode: 0o600, flush: true });
-      if (versionOf(real) !== version) throw new Error(`${real} changed while it was being saved`);
+      if (fileVersion(real) !== version) throw new Error(`${real} changed while it was being saved`);
     });
     for (const token of refreshTokens(renewed)) known.add(token);
   });

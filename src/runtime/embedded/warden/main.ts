@@ -10,13 +10,13 @@ import { dirname } from 'node:path';
 import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import { withAncestors } from '../../../core/protocol/halt-order.ts';
 import { type HaltNotice, type HaltWatch, type HaltWatchSettings, watchHalts } from '../halt/watch.ts';
-import { begin, closeShellPool, type Execution } from './execution.ts';
+import { startExecution, closeShellPool, type Execution } from './execution.ts';
 import { AllowanceWatch } from './allowances.ts';
-import { killMarked, lowerPriority, usesOf } from './process-table.ts';
+import { killMarked, lowerPriority, measureUsage } from './process-table.ts';
 import { cleanUp, openRecord } from './record.ts';
-import { bytesFrames, FRAME, frameReader, jsonFrame, type ToHost, type ToWarden, type WardenStatus } from './wire.ts';
+import { bytesFrames, FRAME, frameReader, jsonFrame, type ToHost, type ToSupervisor, type SupervisorStatus } from './wire.ts';
 
-export interface WardenSettings {
+export interface SupervisorSettings {
   readonly run: string;
   readonly record: string;
   readonly socket: string;
@@ -27,7 +27,7 @@ export interface WardenSettings {
 }
 
 const REQUEST_BYTES_MAX = 4_096; // per line on the control socket, which has only two short commands
-const settings = JSON.parse(process.argv[2]!) as WardenSettings;
+const settings = JSON.parse(process.argv[2]!) as SupervisorSettings;
 const token = randomBytes(6).toString('hex'); // makes execution ids, which mark processes, unique across hosts, runs and restarts
 const host = new Socket({ fd: 3 });
 const executions = new Map<number, Execution>();
@@ -36,15 +36,15 @@ let halted = settings.halted;
 let haltedBy = 'halted: resume the run to start it again';
 let watch: HaltWatch | null = null;
 /** Active halts that cover only some of the programs, by halt id. */
-const held = new Map<string, { readonly scope: string; readonly why: string }>();
+const partialHalts = new Map<string, { readonly scope: string; readonly why: string }>();
 let closing = false;
 /** The inode of the control socket that this supervisor created. */
 let inode: number | null = null;
 lowerPriority(0); // below the host, whose event loop must keep running, but above the programs
 
-const tell = (message: ToHost): void => void (host.writable && host.write(jsonFrame(message)));
+const sendToHost = (message: ToHost): void => void (host.writable && host.write(jsonFrame(message)));
 
-function inodeOf(path: string): number | null {
+function readInode(path: string): number | null {
   return statSync(path, { throwIfNoEntry: false })?.ino ?? null;
 }
 
@@ -53,7 +53,7 @@ function interruptAll(error: string): Promise<unknown> {
 }
 
 /** Called when the halt record has been unreadable for the whole halt deadline, so programs are killed without any grace. */
-function haltBlind(why: string): void {
+function haltOnUnreadableRecord(why: string): void {
   for (const execution of executions.values()) execution.kill('cancelled', why, true);
   halt(why);
 }
@@ -63,7 +63,7 @@ function halt(why: string = haltedBy): number {
   haltedBy = why;
   const killed = executions.size;
   void interruptAll(why);
-  tell({ verb: 'halted', killed, why });
+  sendToHost({ verb: 'halted', killed, why });
   return killed;
 }
 
@@ -74,37 +74,37 @@ function halt(why: string = haltedBy): number {
 function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): string[] {
   if (!abortsWork({ level })) return []; // running work may finish, and the host starts nothing new
   const why = `${id} (${level} ${scope}) by ${by}: ${reason}`;
-  const hit = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
-  const names = hit.map(nameOf);
+  const affected = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
+  const names = affected.map(describeExecution);
   if (whole) halt(why);
   else {
-    held.set(id, { scope, why });
-    for (const execution of hit) void execution.interrupt(why);
+    partialHalts.set(id, { scope, why });
+    for (const execution of affected) void execution.interrupt(why);
   }
   return names;
 }
 
 /** Returns why a program in these scopes may not start, or null if it may. */
-function haltOf(scopes: readonly string[]): string | null {
-  if (held.size > 0) watch?.look();
+function findHaltReason(scopes: readonly string[]): string | null {
+  if (partialHalts.size > 0) watch?.look();
   if (halted) return haltedBy;
   const all = withAncestors(scopes);
-  for (const { scope, why } of held.values()) if (all.includes(scope)) return why;
+  for (const { scope, why } of partialHalts.values()) if (all.includes(scope)) return why;
   return null;
 }
 
-function nameOf({ request, execution }: Execution): string {
+function describeExecution({ request, execution }: Execution): string {
   return `${request.label} (${execution})`;
 }
 
 /** Kills all programs and exits, because the host has died or asked for it. */
-function leave(): void {
+function shutDown(): void {
   if (closing) return;
   closing = true;
   const marks = new Set([...executions.values()].map((execution) => execution.execution));
   const interrupted = interruptAll('the host process has exited');
   // Otherwise a successor owns the socket.
-  if (inode !== null && inodeOf(settings.socket) === inode) rmSync(settings.socket, { force: true });
+  if (inode !== null && readInode(settings.socket) === inode) rmSync(settings.socket, { force: true });
   rmSync(pipes, { recursive: true, force: true });
   const ended = marks.size > 0 ? interrupted.then(() => killMarked(marks)) : Promise.resolve();
   void Promise.allSettled([ended, watch?.close(), closeShellPool()]).then(() => {
@@ -116,9 +116,9 @@ function leave(): void {
   });
 }
 
-async function status(): Promise<WardenStatus> {
+async function status(): Promise<SupervisorStatus> {
   const all = [...executions.values()].filter((execution) => execution.start !== '');
-  const uses = await usesOf(all);
+  const uses = await measureUsage(all);
   return {
     pid: process.pid,
     run: settings.run,
@@ -145,13 +145,13 @@ const record = await (async () => {
   return Object.assign(opened, { cleaned });
 })();
 
-function onRequest(message: ToWarden): void {
+function onRequest(message: ToSupervisor): void {
   switch (message.verb) {
     case 'start': {
       const { id } = message;
-      const refusal = haltOf(message.scopes ?? []);
+      const refusal = findHaltReason(message.scopes ?? []);
       if (refusal !== null) {
-        tell({
+        sendToHost({
           verb: 'ended',
           id,
           ending: {
@@ -168,7 +168,7 @@ function onRequest(message: ToWarden): void {
       }
       executions.set(
         id,
-        begin(message, {
+        startExecution(message, {
           run: settings.run,
           execution: `${token}-${id}`,
           record,
@@ -188,7 +188,7 @@ function onRequest(message: ToWarden): void {
             if (!host.writable) return;
             for (const part of bytesFrames(FRAME.stdout, id, stdout)) host.write(part);
             for (const part of bytesFrames(FRAME.stderr, id, stderr)) host.write(part);
-            tell({ verb: 'ended', id, ending });
+            sendToHost({ verb: 'ended', id, ending });
           },
         }),
       );
@@ -200,25 +200,25 @@ function onRequest(message: ToWarden): void {
     case 'credit':
       return executions.get(message.id)?.credit(message.bytes);
     case 'status':
-      void status().then((value) => tell({ verb: 'answer', request: message.request, value }));
+      void status().then((value) => sendToHost({ verb: 'answer', request: message.request, value }));
       return;
     case 'halt':
-      return tell({ verb: 'answer', request: message.request, value: halt() });
+      return sendToHost({ verb: 'answer', request: message.request, value: halt() });
     case 'close':
-      return leave();
+      return shutDown();
   }
 }
 
 host.on(
   'data',
   frameReader({
-    json: (message) => onRequest(message as ToWarden),
+    json: (message) => onRequest(message as ToSupervisor),
     bytes: () => undefined,
   }),
 );
-host.on('error', leave);
-host.on('close', leave);
-for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) process.on(signal, leave);
+host.on('error', shutDown);
+host.on('close', shutDown);
+for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) process.on(signal, shutDown);
 
 /** The control socket for users and other processes: one JSON line in, one out. It responds even while the host hangs. */
 const control = createServer((socket) => {
@@ -228,34 +228,34 @@ const control = createServer((socket) => {
     text += chunk.toString();
     if (text.length > REQUEST_BYTES_MAX) socket.destroy();
     else if (text.includes('\n'))
-      void answer(text.slice(0, text.indexOf('\n'))).then((value) => socket.end(`${JSON.stringify(value)}\n`));
+      void handleControlRequest(text.slice(0, text.indexOf('\n'))).then((value) => socket.end(`${JSON.stringify(value)}\n`));
   });
 });
 
-async function answer(line: string): Promise<unknown> {
-  let verb: unknown;
+async function handleControlRequest(line: string): Promise<unknown> {
+  let command: unknown;
   try {
-    verb = (JSON.parse(line) as { verb?: unknown }).verb;
+    command = (JSON.parse(line) as { verb?: unknown }).verb;
   } catch {
     return { ok: false, reason: 'not one line of JSON with a "verb"' };
   }
-  if (verb === 'halt') return { ok: true, killed: halt() };
-  if (verb === 'status') return { ok: true, ...(await status()) };
-  return { ok: false, reason: `unknown command ${JSON.stringify(verb)}: expected "halt" or "status"` };
+  if (command === 'halt') return { ok: true, killed: halt() };
+  if (command === 'status') return { ok: true, ...(await status()) };
+  return { ok: false, reason: `unknown command ${JSON.stringify(command)}: expected "halt" or "status"` };
 }
 
 mkdirSync(dirname(settings.socket), { recursive: true, mode: 0o700 });
 rmSync(settings.socket, { force: true });
 control.listen(settings.socket, () => {
   chmodSync(settings.socket, 0o600);
-  inode = inodeOf(settings.socket);
+  inode = readInode(settings.socket);
   // Read the halt record before reporting ready, so that nothing starts under an existing halt.
   if (settings.halt !== undefined)
-    watch = watchHalts(settings.halt, { halt: haltByRecord, left, over: ({ id }) => held.delete(id), blind: haltBlind });
-  tell({ verb: 'ready', cleaned: record.cleaned });
+    watch = watchHalts(settings.halt, { halt: haltByRecord, left: stillRunning, over: ({ id }) => partialHalts.delete(id), blind: haltOnUnreadableRecord });
+  sendToHost({ verb: 'ready', cleaned: record.cleaned });
 });
 
-function left(names: readonly string[]): string[] {
-  const live = new Set([...executions.values()].map(nameOf));
+function stillRunning(names: readonly string[]): string[] {
+  const live = new Set([...executions.values()].map(describeExecution));
   return names.filter((name) => live.has(name));
 }

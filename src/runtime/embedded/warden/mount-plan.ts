@@ -10,7 +10,7 @@ import { entryAt, realPath, within } from '../paths.ts';
 import { listeningSockets } from './host-sockets.ts';
 import type { Mount } from './mount-table.ts';
 
-export type Wanted =
+export type RequestedMount =
   /** `source` appears at `path`. */
   | { readonly kind: 'writable' | 'read-only'; readonly path: string; readonly source: string }
   /** An overlay that accepts writes without changing the real directory. */
@@ -18,10 +18,10 @@ export type Wanted =
   /** `hidden` is empty and read-only, and `temp` is empty and writable. */
   | { readonly kind: 'hidden' | 'temp'; readonly path: string };
 
-export type Planned = Wanted & {
+export type PlannedMount = RequestedMount & {
   readonly isDirectory: boolean;
   /** The nearest entry above this one. */
-  readonly parent: Planned | undefined;
+  readonly parent: PlannedMount | undefined;
 };
 
 /** Services may create sockets in /run at any time, so all of it is hidden except these paths. */
@@ -37,55 +37,55 @@ const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
  * Builds the plan. At the same path, `extra` overrides `sandbox`, unless it only passes the real path through. Without `layers`
  * (overlay support), overlays become read-only mounts.
  */
-export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: readonly Mount[], layers: boolean): Planned[] {
+export function mountPlan(sandbox: Sandbox, extra: readonly RequestedMount[], mounts: readonly Mount[], layers: boolean): PlannedMount[] {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const writable = sandbox.writable.map((path) => realpathSync.native(path));
   const home = existing(sandbox.home === undefined ? [] : [sandbox.home]).filter(
     (path) => !writable.some((directory) => within(path, directory)),
   );
-  const granted = (sandbox.sockets ?? []).flatMap(spellings);
-  const readable = [...(sandbox.readable ?? []), ...KEPT_IN_RUN, '/etc/resolv.conf'].flatMap(spellings);
-  const wanted: Wanted[] = [
+  const granted = (sandbox.sockets ?? []).flatMap(pathVariants);
+  const readable = [...(sandbox.readable ?? []), ...KEPT_IN_RUN, '/etc/resolv.conf'].flatMap(pathVariants);
+  const wanted: RequestedMount[] = [
     ...extra.filter((entry) => !isPassedThrough(entry)),
-    ...writable.map((path): Wanted => ({ kind: 'writable', path, source: path })),
+    ...writable.map((path): RequestedMount => ({ kind: 'writable', path, source: path })),
     { kind: 'temp', path: '/tmp' },
-    ...existing(['/run', ...(sandbox.hidden ?? [])]).map((path): Wanted => ({ kind: 'hidden', path })),
-    ...(sandbox.caches ?? []).map((cache): Wanted => ({ kind: 'layer', path: realpathSync.native(cache.path), cache })),
-    ...[...home, ...existing(sandbox.layers)].map((path): Wanted => ({ kind: 'layer', path })),
+    ...existing(['/run', ...(sandbox.hidden ?? [])]).map((path): RequestedMount => ({ kind: 'hidden', path })),
+    ...(sandbox.caches ?? []).map((cache): RequestedMount => ({ kind: 'layer', path: realpathSync.native(cache.path), cache })),
+    ...[...home, ...existing(sandbox.layers)].map((path): RequestedMount => ({ kind: 'layer', path })),
     ...extra.filter(isPassedThrough),
   ];
   // Entries that are mounted only if their parent entry makes it necessary.
-  const conditional = new Map<Wanted, (parent: Planned | undefined) => boolean>();
-  const add = (entry: Wanted, when: (parent: Planned | undefined) => boolean): void => {
+  const conditional = new Map<RequestedMount, (parent: PlannedMount | undefined) => boolean>();
+  const add = (entry: RequestedMount, when: (parent: PlannedMount | undefined) => boolean): void => {
     wanted.push(entry);
     conditional.set(entry, when);
   };
-  const shown = (path: string): Wanted => ({ kind: 'read-only', path, source: realPath(path) ?? path });
+  const readOnlyMount = (path: string): RequestedMount => ({ kind: 'read-only', path, source: realPath(path) ?? path });
   // A socket cannot be reached through an overlay, and an overlay hides the mounts below its directory.
-  for (const path of granted) add(shown(path), (parent) => isEmpty(parent) || parent?.kind === 'layer');
+  for (const path of granted) add(readOnlyMount(path), (parent) => isEmpty(parent) || parent?.kind === 'layer');
   for (const { path } of mounts.filter((mount) => mount.reachable))
-    add(shown(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
-  for (const path of new Set(readable)) add(shown(path), isEmpty);
+    add(readOnlyMount(path), (parent) => parent?.kind === 'layer' && entryAt(path) !== null);
+  for (const path of new Set(readable)) add(readOnlyMount(path), isEmpty);
   for (const path of listeningSockets()) {
     if (granted.includes(path) || within(path, '/tmp') || RESOLVERS.some((resolver) => within(path, resolver))) continue;
     add({ kind: 'hidden', path }, (parent) => parent === undefined || parent.kind === 'read-only');
   }
 
-  const plan = new Map<string, Planned>();
+  const plan = new Map<string, PlannedMount>();
   const decided = new Set<string>();
-  const above = (path: string): Planned | undefined =>
+  const above = (path: string): PlannedMount | undefined =>
     path === '/' ? undefined : (plan.get(dirname(path)) ?? above(dirname(path)));
-  for (const asked of wanted.toSorted((a, b) => a.path.length - b.path.length)) {
-    const { path } = asked;
+  for (const requested of wanted.toSorted((a, b) => a.path.length - b.path.length)) {
+    const { path } = requested;
     if (decided.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
     const parent = above(path);
-    const entry = asked.kind === 'layer' && !layers ? shown(path) : asked;
-    const applies = conditional.get(asked)?.(parent);
+    const entry = requested.kind === 'layer' && !layers ? readOnlyMount(path) : requested;
+    const applies = conditional.get(requested)?.(parent);
     if (applies === false) continue;
     decided.add(path); // even if no mount is needed, so that a later entry for the path cannot override it
     if (
       applies === undefined &&
-      !changes(entry, parent) &&
+      !needsMount(entry, parent) &&
       !mounts.some((mount) => mount.path === path && parent?.kind === 'layer')
     )
       continue;
@@ -95,11 +95,11 @@ export function mountPlan(sandbox: Sandbox, extra: readonly Wanted[], mounts: re
   return [...plan.values()];
 }
 
-const isPassedThrough = (entry: Wanted): boolean => entry.kind === 'writable' && entry.source === entry.path;
-const isEmpty = (entry: Planned | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
+const isPassedThrough = (entry: RequestedMount): boolean => entry.kind === 'writable' && entry.source === entry.path;
+const isEmpty = (entry: PlannedMount | undefined): boolean => entry?.kind === 'hidden' || entry?.kind === 'temp';
 
 /** Whether the entry needs a mount. It does not if its parent already gives the same view. */
-function changes(entry: Wanted, parent: Planned | undefined): boolean {
+function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): boolean {
   switch (entry.kind) {
     case 'writable':
       return parent?.kind !== 'writable' || parent.source !== parent.path || entry.source !== entry.path;
@@ -115,7 +115,7 @@ function changes(entry: Wanted, parent: Planned | undefined): boolean {
 }
 
 /** Returns a path's resolved form, plus its given form if that is a link in /tmp or /run, which the sandbox replaces. */
-function spellings(path: string): string[] {
+function pathVariants(path: string): string[] {
   const real = path.startsWith('/') ? realPath(path) : null;
   if (real === null) return [];
   const named = resolve(path).replace(/^\/var\/run\//, '/run/');

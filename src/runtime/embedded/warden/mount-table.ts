@@ -2,9 +2,9 @@
 import { within } from '../paths.ts';
 
 /** Escapes a path for fstab, which uses the same octal escapes as mountinfo. */
-export const escaped = (path: string): string =>
+export const escapeMountPath = (path: string): string =>
   path.replaceAll(/[ \t\n\\]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
-const unescaped = (path: string): string =>
+const unescapeMountPath = (path: string): string =>
   path.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
 
 export interface Mount {
@@ -17,13 +17,13 @@ export interface Mount {
 }
 
 /** Parses the content of /proc/self/mountinfo. */
-export function mountsOf(mountinfo: string): Mount[] {
+export function parseMountInfo(mountinfo: string): Mount[] {
   const all = mountinfo
     .split('\n')
     .filter((line) => line !== '')
     .map((line): Mount => {
       const [id, parent, , , path, flags] = line.split(' ') as [string, string, string, string, string, string];
-      return { id, parent, path: unescaped(path), flags, reachable: false };
+      return { id, parent, path: unescapeMountPath(path), flags, reachable: false };
     });
   const ids = new Set(all.map((mount) => mount.id));
   const root = all.find((mount) => mount.path === '/' && !ids.has(mount.parent));

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { mountsOf } from './mount-table.ts';
+import { parseMountInfo } from './mount-table.ts';
 
 const line = (id: number, parent: number, path: string, flags = 'rw,relatime'): string =>
   `${id} ${parent} 8:1 / ${path} ${flags} shared:1 - ext4 /dev/sda rw`;
 
 it('knows which mounts a path leads to: not those under a later one', () => {
-  const mounts = mountsOf(
+  const mounts = parseMountInfo(
     [
       line(20, 1, '/'),
       line(21, 20, '/home'),
@@ -29,6 +29,6 @@ it('knows which mounts a path leads to: not those under a later one', () => {
 });
 
 it('takes a table without a root for empty', () => {
-  expect(mountsOf('').length).toBe(0);
-  expect(mountsOf(line(5, 4, '/only')).some((mount) => mount.reachable)).toBe(false);
+  expect(parseMountInfo('').length).toBe(0);
+  expect(parseMountInfo(line(5, 4, '/only')).some((mount) => mount.reachable)).toBe(false);
 });

@@ -42,11 +42,11 @@ export async function outputPipes(directory: string): Promise<readonly [OutputPi
 }
 
 function restock(parent: string): Promise<void> {
-  making ??= make(parent).finally(() => (making = null));
+  making ??= createFifos(parent).finally(() => (making = null));
   return making;
 }
 
-async function make(parent: string): Promise<void> {
+async function createFifos(parent: string): Promise<void> {
   const directory = mkdtempSync(join(parent, 'p-'));
   const pairs = Array.from({ length: STOCK }, (_, i): Paths => [join(directory, `${i}-1`), join(directory, `${i}-2`)]);
   const made = await new Promise<boolean>((resolve) => {

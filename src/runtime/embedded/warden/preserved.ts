@@ -14,11 +14,11 @@ import { join, relative, resolve } from 'node:path';
 import type { Sandbox } from '../exec.ts';
 import { entryAt, namesIn, removeAll, within } from '../paths.ts';
 import { recordCopies } from './login-copies.ts';
-import type { Wanted } from './mount-plan.ts';
-import { attempt, View } from './state-view.ts';
+import type { RequestedMount } from './mount-plan.ts';
+import { collectErrors, StateView } from './state-view.ts';
 
 export interface Preservation {
-  readonly mounts: readonly Wanted[];
+  readonly mounts: readonly RequestedMount[];
   /** Writes back the permitted changes and removes the views, after the program has ended. Returns what failed, or ''. */
   close(): string;
 }
@@ -34,13 +34,13 @@ const COPY_BYTES_MAX = 20 * 1024 * 1024;
  */
 export function preserve(sandbox: Sandbox, store: string, layers: boolean): Preservation {
   const writable = sandbox.writable.map((path) => fs.realpathSync.native(path));
-  const home = fs.mkdtempSync(join(store, `${process.pid}-`));
-  const mounts: Wanted[] = [];
-  const views: View[] = [];
+  const viewRoot = fs.mkdtempSync(join(store, `${process.pid}-`));
+  const mounts: RequestedMount[] = [];
+  const views: StateView[] = [];
   try {
     const { guarded, whole } = guardedNames(sandbox.preserved ?? [], writable);
     for (const [index, path] of [...whole].entries()) {
-      const source = join(home, `copy${index}`);
+      const source = join(viewRoot, `copy${index}`);
       if (entryAt(path)?.isDirectory() === true) {
         mounts.push(!layers && copyIfSmall(path, source) ? { kind: 'writable', path, source } : { kind: 'layer', path });
       } else if (writable.includes(path)) {
@@ -48,15 +48,15 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
         mounts.push({ kind: 'writable', path, source });
       }
     }
-    for (const [path, names] of guarded) views.push(new View(path, join(home, String(views.length)), names));
-    mounts.push(...views.map(({ real, view }): Wanted => ({ kind: 'writable', path: real, source: view })));
-    mounts.push(...views.flatMap((view) => view.populate()).map((path): Wanted => ({ kind: 'writable', path, source: path })));
+    for (const [path, names] of guarded) views.push(new StateView(path, join(viewRoot, String(views.length)), names));
+    mounts.push(...views.map(({ real, view }): RequestedMount => ({ kind: 'writable', path: real, source: view })));
+    mounts.push(...views.flatMap((view) => view.populate()).map((path): RequestedMount => ({ kind: 'writable', path, source: path })));
     recordCopies(
-      home,
+      viewRoot,
       views.flatMap((view) => view.logins),
     );
   } catch (error) {
-    removeAll(home);
+    removeAll(viewRoot);
     throw error;
   }
   for (const view of views) view.follow();
@@ -64,7 +64,7 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     mounts,
     close() {
       const problems = views.flatMap((view) => view.close());
-      problems.push(...attempt(() => removeAll(home)));
+      problems.push(...collectErrors(() => removeAll(viewRoot)));
       return problems.length === 0 ? '' : `not all of the program's state was saved: ${problems.join('; ')}`;
     },
   };
@@ -79,7 +79,7 @@ function copyIfSmall(from: string, to: string): boolean {
     else bytes += entry?.size ?? 0;
     if (paths.length > COPY_ENTRIES_MAX || bytes > COPY_BYTES_MAX) return false;
   }
-  return attempt(() => fs.cpSync(from, to, { recursive: true, verbatimSymlinks: true })).length === 0;
+  return collectErrors(() => fs.cpSync(from, to, { recursive: true, verbatimSymlinks: true })).length === 0;
 }
 
 /**

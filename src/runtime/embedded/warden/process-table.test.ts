@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it } from 'vitest';
-import { killMarked, MARKER, marking } from './process-table.ts';
+import { killMarked, MARKER, markCommand } from './process-table.ts';
 
 async function killsIt(execution: string, script: string, env: NodeJS.ProcessEnv): Promise<void> {
   const child = spawn('/bin/sh', ['-c', `${script} echo; read -r never`], { env, stdio: ['pipe', 'pipe', 'ignore'] });
@@ -13,7 +13,7 @@ async function killsIt(execution: string, script: string, env: NodeJS.ProcessEnv
 
 it.skipIf(process.platform !== 'linux')('finds a process without an environment', async () => {
   const execution = `bare-${process.pid}`;
-  await killsIt(execution, marking(execution), {});
+  await killsIt(execution, markCommand(execution), {});
 });
 
 it('finds a process by its environment where the shell may not mark it', async () => {

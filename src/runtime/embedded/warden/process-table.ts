@@ -12,9 +12,9 @@ import { getPriority, setPriority } from 'node:os';
 /** The environment variable that carries the execution id in every supervised program. */
 export const MARKER = 'SKEIN_EXEC';
 
-const proc: boolean = existsSync('/proc/self/stat');
+const hasProc: boolean = existsSync('/proc/self/stat');
 // Start times count from boot, so the boot id is needed to keep them unique across reboots.
-const boot: string = proc ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').slice(0, 8) : '';
+const boot: string = hasProc ? readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').slice(0, 8) : '';
 const PAGE_BYTES = 4096; // some arm64 kernels use larger pages, and memory is underreported there
 const PASSES_MAX = 50; // a process that forks during the scan is caught by the next pass
 const DYING_MS = 5; // gives a killed process time to be scheduled and exit on a busy machine
@@ -41,8 +41,8 @@ function stat(pid: number): string[] | null {
 }
 
 /** Returns the process's start time as an opaque string, or null if it has exited or is a zombie. */
-export async function startOf(pid: number): Promise<string | null> {
-  if (proc) {
+export async function readStartTime(pid: number): Promise<string | null> {
+  if (hasProc) {
     const fields = stat(pid);
     return fields === null || fields[0] === 'Z' ? null : `${fields[19]}@${boot}`;
   }
@@ -77,21 +77,21 @@ export function signalMembers(leader: number, signal: NodeJS.Signals): void {
  * kernels since 2.4 ignore. Children inherit it even if they change their environment, session or parent. It always has 15
  * digits, which distinguishes it from a real limit.
  */
-function markOf(execution: string): string {
+function executionMark(execution: string): string {
   return String(2 ** 48 + createHash('sha256').update(execution).digest().readUIntBE(0, 6));
 }
 
 /**
  * Returns shell code that sets the mark. dash and busybox use -w, and bash uses -x. If both fail, only `MARKER` identifies it.
  */
-export function marking(execution: string): string {
-  const mark = markOf(execution);
+export function markCommand(execution: string): string {
+  const mark = executionMark(execution);
   return `{ ulimit -S -w ${mark} || ulimit -S -x ${mark}; } 2>/dev/null; `;
 }
 
 function markIn(environment: string): string | null {
   const execution = MARKED.exec(environment)?.[1];
-  return execution === undefined ? null : markOf(execution);
+  return execution === undefined ? null : executionMark(execution);
 }
 
 /** Returns a process's mark, or null if it has none, has exited or belongs to another user. */
@@ -117,17 +117,17 @@ interface Row {
 }
 
 /** The previous scan. It remembers a process's owner after its parent exits and, on macOS, after its environment is lost. */
-let seen: ReadonlyMap<number, { readonly start: string; readonly mark: string | null }> = new Map();
+let previousScan: ReadonlyMap<number, { readonly start: string; readonly mark: string | null }> = new Map();
 
 /** Lists all processes. `withMarks` matters only on macOS, where reading the marks takes longer than everything else. */
-async function table(withMarks: boolean): Promise<Row[]> {
-  if (proc) {
+async function listProcesses(withMarks: boolean): Promise<Row[]> {
+  if (hasProc) {
     return readdirSync('/proc').flatMap((name) => {
       const pid = Number(name);
       const fields = Number.isInteger(pid) ? stat(pid) : null;
       if (fields === null) return [];
       const [state, parent, group, start, pages] = [fields[0], fields[1], fields[2], fields[19]!, fields[21]];
-      const before = seen.get(pid);
+      const before = previousScan.get(pid);
       const mark = before?.start === start ? before.mark : readMark(pid);
       const bytes = Number(pages) * PAGE_BYTES;
       return [{ pid, parent: Number(parent), group: Number(group), bytes, start, isZombie: state === 'Z', mark }];
@@ -139,7 +139,7 @@ async function table(withMarks: boolean): Promise<Row[]> {
     const [pid, parent, group, kilobytes, state, ...rest] = line.trim().split(/\s+/);
     if (state === undefined) return [];
     const start = rest.slice(0, START_WORDS).join(' ');
-    const before = seen.get(Number(pid));
+    const before = previousScan.get(Number(pid));
     const mark = markIn(line) ?? (before?.start === start ? before.mark : null);
     const own = { pid: Number(pid), parent: Number(parent), group: Number(group), bytes: Number(kilobytes) * 1024 };
     return [{ ...own, start, isZombie: state.startsWith('Z'), mark }];
@@ -150,35 +150,35 @@ async function table(withMarks: boolean): Promise<Row[]> {
  * Returns the processes that belong to one of `marks`, by their own mark, their group's or an ancestor's. `leaders` maps process
  * groups to marks.
  */
-async function look(
+async function findMarkedProcesses(
   marks: ReadonlySet<string>,
   leaders: ReadonlyMap<number, string>,
   withMarks: boolean,
 ): Promise<readonly (Row & { readonly owner: string })[]> {
-  const rows = await table(withMarks);
+  const rows = await listProcesses(withMarks);
   const byPid = new Map(rows.map((row) => [row.pid, row]));
-  const ownerOf = (row: Row): string | null => {
-    const met = new Set<Row>(); // the table changes while it is read, so parent links may form a cycle
-    for (let at: Row | undefined = row; at !== undefined && !met.has(at); at = byPid.get(at.parent)) {
+  const findOwner = (row: Row): string | null => {
+    const visited = new Set<Row>(); // the table changes while it is read, so parent links may form a cycle
+    for (let at: Row | undefined = row; at !== undefined && !visited.has(at); at = byPid.get(at.parent)) {
       if (at.mark !== null && marks.has(at.mark)) return at.mark;
-      const led = leaders.get(at.group);
-      if (led !== undefined) return led;
-      met.add(at);
+      const groupMark = leaders.get(at.group);
+      if (groupMark !== undefined) return groupMark;
+      visited.add(at);
     }
     return null;
   };
-  const owned = rows.map((row) => ({ ...row, owner: ownerOf(row) }));
-  seen = new Map(owned.map(({ pid, start, mark, owner }) => [pid, { start, mark: mark ?? owner }]));
+  const owned = rows.map((row) => ({ ...row, owner: findOwner(row) }));
+  previousScan = new Map(owned.map(({ pid, start, mark, owner }) => [pid, { start, mark: mark ?? owner }]));
   return owned.filter((row): row is Row & { owner: string } => row.owner !== null);
 }
 
 /** Kills every process of these executions. Resolves with their number once they have exited. */
 export async function killMarked(executions: ReadonlySet<string>): Promise<number> {
-  const marks = new Set(Array.from(executions, markOf));
+  const marks = new Set(Array.from(executions, executionMark));
   const killed = new Set<number>();
   for (let pass = 0; pass < PASSES_MAX; pass += 1) {
     // oxlint-disable-next-line no-await-in-loop -- each pass looks for what the one before it missed
-    const alive = (await look(marks, new Map(), true)).filter(({ pid, isZombie }) => !isZombie && pid !== process.pid);
+    const alive = (await findMarkedProcesses(marks, new Map(), true)).filter(({ pid, isZombie }) => !isZombie && pid !== process.pid);
     if (alive.length === 0) break;
     const before = killed.size;
     for (const { pid } of alive) {
@@ -196,7 +196,7 @@ export async function killMarked(executions: ReadonlySet<string>): Promise<numbe
 }
 
 /** The current resource usage of a program and all its descendants. */
-export interface Uses {
+export interface ResourceUsage {
   /** Resident bytes, plus the content of its private /tmp. A page shared by two processes counts twice. */
   memory: number;
   processes: number;
@@ -213,7 +213,7 @@ function openFiles(pid: number): number {
 }
 
 /** Returns the size of a sandbox's tmpfs: its /tmp, /dev/shm and writes to its home. That memory is charged to no process. */
-function ownFiles(pid: number): number {
+function tmpfsBytes(pid: number): number {
   try {
     const path = `/proc/${pid}/root/tmp`;
     if (statSync(path).dev === statSync('/tmp').dev) return 0;
@@ -225,18 +225,18 @@ function ownFiles(pid: number): number {
 }
 
 /** Measures the usage of each program, keyed by its pid. */
-export async function usesOf(
+export async function measureUsage(
   programs: readonly { readonly pid: number; readonly execution: string }[],
   withFiles = false,
-): Promise<Map<number, Uses>> {
-  const leaders = new Map(programs.map(({ pid, execution }) => [pid, markOf(execution)]));
+): Promise<Map<number, ResourceUsage>> {
+  const leaders = new Map(programs.map(({ pid, execution }) => [pid, executionMark(execution)]));
   const uses = new Map(programs.map(({ pid }) => [pid, { memory: 0, processes: 0, files: 0 }]));
   const byMark = new Map(Array.from(leaders, ([pid, mark]) => [mark, pid]));
-  for (const { pid, parent, bytes, owner } of await look(new Set(byMark.keys()), leaders, false)) {
+  for (const { pid, parent, bytes, owner } of await findMarkedProcesses(new Set(byMark.keys()), leaders, false)) {
     const leader = byMark.get(owner)!;
     const sum = uses.get(leader)!;
     // The leader may stay outside the sandbox that it sets up, so read the tmpfs through its child.
-    sum.memory += bytes + (parent === leader ? ownFiles(pid) : 0);
+    sum.memory += bytes + (parent === leader ? tmpfsBytes(pid) : 0);
     sum.processes += 1;
     if (withFiles) sum.files += openFiles(pid);
   }

@@ -3,7 +3,7 @@ import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { startOf } from './process-table.ts';
+import { readStartTime } from './process-table.ts';
 import { cleanUp, openRecord } from './record.ts';
 
 let home: string;
@@ -17,7 +17,7 @@ it('ends a group that was never ended, after a torn last line too, and forgets i
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' });
   const ended = new Promise((resolve) => void child.once('exit', (_, signal) => resolve(signal)));
   const record = openRecord(file);
-  record.add({ ...entry, pid: child.pid!, start: (await startOf(child.pid!))! });
+  record.add({ ...entry, pid: child.pid!, start: (await readStartTime(child.pid!))! });
   record.close();
   appendFileSync(file, '{"execution":"unknown-2","pi');
   expect(await cleanUp(file)).toEqual({ groups: 1, escaped: 0 });
@@ -30,12 +30,12 @@ it('never touches a pid that is someone else by now, nor an execution that was o
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' });
   const record = openRecord(file);
   record.add({ ...entry, pid: child.pid!, start: 'some other time' });
-  record.add({ ...entry, execution: 'unknown-2', pid: child.pid!, start: (await startOf(child.pid!))! });
+  record.add({ ...entry, execution: 'unknown-2', pid: child.pid!, start: (await readStartTime(child.pid!))! });
   record.end('unknown-2');
   record.close();
   expect(await cleanUp(file)).toEqual({ groups: 0, escaped: 0 });
   expect(child.exitCode ?? child.signalCode).toBe(null);
-  expect(await startOf(child.pid!)).not.toBe(null);
+  expect(await readStartTime(child.pid!)).not.toBe(null);
   const ended = new Promise((resolve) => void child.once('exit', resolve));
   child.kill('SIGKILL');
   await ended;

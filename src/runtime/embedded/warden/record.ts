@@ -4,10 +4,10 @@
  */
 import { closeSync, ftruncateSync, mkdirSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { killMarked, signalGroup, startOf } from './process-table.ts';
-import type { Cleaned } from './wire.ts';
+import { killMarked, signalGroup, readStartTime } from './process-table.ts';
+import type { CleanupCounts } from './wire.ts';
 
-export interface Recorded {
+export interface RecordedProcess {
   readonly execution: string;
   readonly pid: number;
   readonly start: string;
@@ -15,15 +15,15 @@ export interface Recorded {
   readonly command: string;
 }
 
-export interface Record {
-  add(recorded: Recorded): void;
+export interface ProcessRecord {
+  add(recorded: RecordedProcess): void;
   end(execution: string): void;
   close(): void;
 }
 
 const GONE_MS_MAX = 2_000; // a killed group exits in milliseconds, unless it is stuck in the kernel
 
-export function openRecord(file: string): Record {
+export function openRecord(file: string): ProcessRecord {
   mkdirSync(dirname(file), { recursive: true });
   const fd = openSync(file, 'a', 0o600);
   const write = (line: object): void => void writeSync(fd, `${JSON.stringify(line)}\n`);
@@ -34,8 +34,8 @@ export function openRecord(file: string): Record {
   };
 }
 
-function read(file: string): { live: Recorded[]; executions: Set<string> } {
-  const live = new Map<string, Recorded>();
+function read(file: string): { live: RecordedProcess[]; executions: Set<string> } {
+  const live = new Map<string, RecordedProcess>();
   const executions = new Set<string>();
   let text = '';
   try {
@@ -45,7 +45,7 @@ function read(file: string): { live: Recorded[]; executions: Set<string> } {
   }
   for (const line of text.split('\n')) {
     try {
-      const entry = JSON.parse(line) as Recorded & { ended?: string };
+      const entry = JSON.parse(line) as RecordedProcess & { ended?: string };
       if (entry.ended !== undefined) live.delete(entry.ended);
       else {
         live.set(entry.execution, entry);
@@ -59,20 +59,20 @@ function read(file: string): { live: Recorded[]; executions: Set<string> } {
 }
 
 /** Kills the processes that the file's last writer left running, and empties the file. That writer must be dead. */
-export async function cleanUp(file: string): Promise<Cleaned> {
+export async function cleanUp(file: string): Promise<CleanupCounts> {
   const { live, executions } = read(file);
   if (executions.size === 0) return { groups: 0, escaped: 0 };
-  const found: Recorded[] = [];
+  const found: RecordedProcess[] = [];
   for (const recorded of live) {
     // oxlint-disable-next-line no-await-in-loop -- as few as agents at once
-    if ((await startOf(recorded.pid)) !== recorded.start) continue; // it has exited, or the pid was reused
+    if ((await readStartTime(recorded.pid)) !== recorded.start) continue; // it has exited, or the pid was reused
     signalGroup(recorded.pid, 'SIGKILL');
     found.push(recorded);
   }
   for (const recorded of found) {
     const until = performance.now() + GONE_MS_MAX;
     // oxlint-disable-next-line no-await-in-loop -- waits for the kernel
-    while ((await startOf(recorded.pid)) === recorded.start && performance.now() < until) {
+    while ((await readStartTime(recorded.pid)) === recorded.start && performance.now() < until) {
       // oxlint-disable-next-line no-await-in-loop -- as above
       await new Promise((resolve) => void setTimeout(resolve, 5));
     }

@@ -36,10 +36,10 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
     if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
     throw new Error(`not installed; run: npm install ${PACKAGE} (with -g if Skein is installed globally)`);
   });
-  let turn: Promise<unknown> = Promise.resolve();
+  let queue: Promise<unknown> = Promise.resolve();
   const launcher = async (sandbox: Sandbox, prelude: string): Promise<string[]> => {
     // The package is never initialized, because that would start its proxy. A program gets either full network access or none.
-    SandboxManager.updateConfig(configOf(sandbox, getDefaultWritePaths()));
+    SandboxManager.updateConfig(buildRuntimeConfig(sandbox, getDefaultWritePaths()));
     // Git treats an unreadable configuration file as a fatal error.
     const hidesGitConfig =
       sandbox.hidden?.some((path) => basename(path) === '.gitconfig' || path.endsWith('/git/config')) === true;
@@ -55,8 +55,8 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
     layers: false,
     launcher(sandbox, prelude) {
       // Serialized, because the package has one configuration per process.
-      const result = turn.then(() => launcher(sandbox, prelude));
-      turn = result.catch(() => undefined);
+      const result = queue.then(() => launcher(sandbox, prelude));
+      queue = result.catch(() => undefined);
       return result;
     },
     release: () => SandboxManager.cleanupAfterCommand(),
@@ -64,7 +64,7 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
 }
 
 /** Builds the package's configuration. `defaults` are the paths that it makes writable on its own. */
-function configOf(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntimeConfig {
+function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntimeConfig {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
   const literal = (paths: readonly string[]): { path: string; literal: true }[] =>
     [...new Set(paths)].map((path) => ({ path, literal: true })); // otherwise `[` and `*` in a name would make it a glob
@@ -77,7 +77,7 @@ function configOf(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntime
   const services = isLinux ? listeningSockets().filter(isExposed) : [];
   const shown = [...existing(sandbox.readable), ...sockets, ...writable];
   const hidden = [...secrets, ...services].filter((path) => !writable.includes(path));
-  const unasked = defaults.filter((path) => !within(path, '/dev') && !isOwn(path) && !writable.some((own) => within(own, path)));
+  const unrequested = defaults.filter((path) => !within(path, '/dev') && !isOwn(path) && !writable.some((own) => within(own, path)));
   const config = {
     network: {
       ...(sandbox.network ? {} : { allowedDomains: [] }),
@@ -92,7 +92,7 @@ function configOf(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntime
       denyRead: literal(hidden),
       allowRead: literal(shown.filter((path) => !hidden.includes(path) && hidden.some((above) => within(path, above)))),
       allowWrite: literal(writable),
-      denyWrite: literal([...(sandbox.preserved ?? []), ...existing(sandbox.preserved), ...unasked]),
+      denyWrite: literal([...(sandbox.preserved ?? []), ...existing(sandbox.preserved), ...unrequested]),
     },
     allowPty: true,
     allowGitConfig: true,

@@ -19,40 +19,40 @@ import { dirname, join } from 'node:path';
 import type { Sandbox } from '../exec.ts';
 import { entryAt, namesIn, removeAbandoned, removeAll, within } from '../paths.ts';
 import { cacheHome, socketHome } from '../places.ts';
-import { type Backend, DEVICE_LINKS, DEVICES, launcher } from './backends.ts';
+import { type Backend, DEVICE_LINKS, DEVICES, sandboxLauncher } from './backends.ts';
 import { mountPlan } from './mount-plan.ts';
-import { mountsOf } from './mount-table.ts';
+import { parseMountInfo } from './mount-table.ts';
 import type { PortRelay } from './port-relay.ts';
 import type { Preservation } from './preserved.ts';
 import type { Probe } from './probe.ts';
 import type { RuntimeBackend } from './sandbox-runtime.ts';
 
-export interface SandboxFound {
+export interface SandboxSupport {
   readonly mode: Sandbox['mode'];
   /** Why a stronger mode is unavailable, or what this mode lacks here. Empty if nothing is missing. */
   readonly why: string;
 }
 
-export type Wrapped =
+export type SandboxedCommand =
   /** Call `release` after the program has ended. It returns a problem to report, or ''. */
   | { readonly ok: true; readonly argv: readonly string[]; readonly release?: () => string }
   | { readonly ok: false; readonly why: string };
 
-type Found = SandboxFound & { readonly backend?: Backend | RuntimeBackend };
+type ProbeResult = SandboxSupport & { readonly backend?: Backend | RuntimeBackend };
 
 const RANK = { none: 0, 'network only': 1, full: 2 } as const;
 /** The statfs types of file systems that can be an overlay's upper directory: ext4, XFS, Btrfs, tmpfs and F2FS. */
 const UPPER_FILE_SYSTEMS: ReadonlySet<number> = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0x0102_1994, 0xf2f5_2010]);
 
 /** Returns the strongest sandbox mode available on this machine. It is probed once per process, which takes about 30 ms. */
-export async function detectSandbox(): Promise<SandboxFound> {
-  const { mode, why } = await probed();
+export async function detectSandbox(): Promise<SandboxSupport> {
+  const { mode, why } = await cachedProbe();
   return { mode, why };
 }
 
 /** Whether this machine supports overlays, which make `Sandbox.layers` and `Sandbox.home` writable. */
 export async function hasLayers(): Promise<boolean> {
-  return (await probed()).backend?.layers === true;
+  return (await cachedProbe()).backend?.layers === true;
 }
 
 /** Whether `Sandbox.caches` work with a `scratch` below this existing directory. */
@@ -70,9 +70,9 @@ export async function sandboxed(
   cwd: string,
   sandbox: Sandbox | undefined,
   layers = true,
-): Promise<Wrapped> {
+): Promise<SandboxedCommand> {
   if (sandbox === undefined || sandbox.mode === 'none') return { ok: true, argv };
-  const { mode, why, backend } = await probed();
+  const { mode, why, backend } = await cachedProbe();
   if (backend === undefined || RANK[mode] < RANK[sandbox.mode])
     return { ok: false, why: `sandbox '${sandbox.mode}' is not available here (${mode}): ${why}` };
   let relay: PortRelay | undefined;
@@ -100,11 +100,11 @@ export async function sandboxed(
     const program = within(argv[0]!, '/tmp') && dirname(argv[0]!) !== '/tmp' ? dirname(argv[0]!) : argv[0]!;
     const readable = [...(sandbox.readable ?? []), program, ...(relay?.readable ?? [])];
     const chosen = backend.kind === 'sandbox-runtime' ? backend : { ...backend, layers: backend.layers && layers };
-    const words = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay);
+    const launcherArguments = await wrap(chosen, realpathSync(cwd), { ...sandbox, readable }, preservation, relay);
     isWrapped = true;
     const file = preservation === undefined ? undefined : sandbox.privateFile;
     const writing = file === undefined ? [] : ['/bin/sh', '-c', WRITE_THEN_START, 'sh', file.path, file.text];
-    return { ok: true, argv: [...words, ...writing, ...argv], release };
+    return { ok: true, argv: [...launcherArguments, ...writing, ...argv], release };
   } catch (cause) {
     release();
     return { ok: false, why: `sandbox: ${(cause as Error).message}` }; // for example, a writable directory does not exist
@@ -123,9 +123,9 @@ async function wrap(
   const prelude = relay?.prelude ?? '';
   const hidden = [...(sandbox.hidden ?? []), join(own, 'views'), socketHome(), process.env.XDG_RUNTIME_DIR ?? ''];
   if (backend.kind === 'sandbox-runtime') return backend.launcher({ ...sandbox, hidden }, prelude);
-  const mounts = full ? mountsOf(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
+  const mounts = full ? parseMountInfo(readFileSync('/proc/self/mountinfo', 'utf8')) : [];
   const plan = full ? mountPlan({ ...sandbox, hidden }, preservation?.mounts ?? [], mounts, backend.layers) : [];
-  return launcher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude });
+  return sandboxLauncher(backend, { cwd, sandbox, plan, mounts, fixtures: own, prelude });
 }
 
 /**
@@ -135,11 +135,11 @@ export function viewStore(): string {
   return join(fixtures(), 'views');
 }
 
-let made = '';
+let fixturesDirectory = '';
 
 /** Returns a persistent directory shared by this user's processes, with the files that every sandbox mounts and the probes. */
 function fixtures(): string {
-  if (made !== '' && existsSync(join(made, 'empty'))) return made;
+  if (fixturesDirectory !== '' && existsSync(join(fixturesDirectory, 'empty'))) return fixturesDirectory;
   for (const home of [cacheHome(), join(tmpdir(), `skein-probe-${process.getuid!()}`)]) {
     const directory = join(home, 'sandbox');
     try {
@@ -149,7 +149,7 @@ function fixtures(): string {
       for (const name of [...DEVICES.map((device) => `dev/${device}`), 'empty'])
         writeFileSync(join(directory, name), '', { flag: 'a' });
       if (process.platform === 'linux') removeAbandoned(join(directory, 'probes'));
-      return (made = realpathSync(directory));
+      return (fixturesDirectory = realpathSync(directory));
     } catch {
       // Not writable, so try the next location.
     }
@@ -192,10 +192,10 @@ async function tryBackend(backend: Backend | RuntimeBackend, mode: Probe['mode']
   return probe({ mode, layers: backend.layers, parent, launcher: (sandbox, cwd) => wrap(backend, cwd, sandbox) });
 }
 
-async function lookAtSandboxRuntime(): Promise<Found> {
+async function probeSandboxRuntime(): Promise<ProbeResult> {
   const { loadSandboxRuntime } = await import('./sandbox-runtime.ts');
   const backend = await loadSandboxRuntime().catch((cause: unknown) => (cause as Error).message);
-  const absent = (why: string): Found => ({ mode: 'none', why: `sandbox-runtime: ${why}` });
+  const absent = (why: string): ProbeResult => ({ mode: 'none', why: `sandbox-runtime: ${why}` });
   if (typeof backend === 'string') return absent(backend);
   const failure = await tryBackend(backend, 'full');
   backend.release();
@@ -208,9 +208,9 @@ const NO_LAYERS =
 const RUNTIME_LIMITS =
   'through sandbox-runtime: HOME and /tmp are read-only, dependencies are copied, and your own build caches are not used';
 
-async function look(): Promise<Found> {
+async function probeBackends(): Promise<ProbeResult> {
   const only = process.env.SKEIN_SANDBOX_BACKEND ?? '';
-  if (process.platform === 'darwin' || only === 'sandbox-runtime') return lookAtSandboxRuntime();
+  if (process.platform === 'darwin' || only === 'sandbox-runtime') return probeSandboxRuntime();
   if (process.platform !== 'linux') return { mode: 'none', why: `no sandbox on ${process.platform}` };
   const needed = ['setpriv', 'unshare', 'mount', 'mkdir', 'grep'];
   const tools = Object.fromEntries(
@@ -233,8 +233,8 @@ async function look(): Promise<Found> {
   for (const backend of kinds.flatMap((kind) => [true, false].map((layers): Backend => ({ kind, tools, loopback, layers })))) {
     // oxlint-disable-next-line no-await-in-loop -- the first that holds is taken
     const failure = await tryBackend(backend, 'full');
-    const lacks = [backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK, backend.layers ? '' : NO_LAYERS, ignored];
-    if (failure === '') return { mode: 'full', why: lacks.filter((text) => text !== '').join('; '), backend };
+    const limitations = [backend.kind === 'bwrap' || loopback !== '' ? '' : NO_LOOPBACK, backend.layers ? '' : NO_LAYERS, ignored];
+    if (failure === '') return { mode: 'full', why: limitations.filter((text) => text !== '').join('; '), backend };
     const name = backend.kind === 'bwrap' ? 'bwrap' : 'unshare';
     if (!backend.layers) failures.push(failure.startsWith(`${name}: `) ? failure : `${name}: ${failure}`);
   }
@@ -246,5 +246,5 @@ async function look(): Promise<Found> {
   return { mode: 'none', why: failures.join('; ') };
 }
 
-let found: ReturnType<typeof look> | null = null;
-const probed = (): ReturnType<typeof look> => (found ??= look());
+let found: ReturnType<typeof probeBackends> | null = null;
+const cachedProbe = (): ReturnType<typeof probeBackends> => (found ??= probeBackends());

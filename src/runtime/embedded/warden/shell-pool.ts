@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import type { Readable, Writable } from 'node:stream';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { closeWriters, openPipe } from './pipes.ts';
-import { marking } from './process-table.ts';
+import { markCommand } from './process-table.ts';
 
 export interface ShellCommand {
   /** `argv[0]` is an absolute path. */
@@ -24,7 +24,7 @@ export interface ShellCommand {
 }
 
 /** A command that has a process group but does not run until `release` is called. */
-export interface Held {
+export interface HeldProcess {
   readonly pid: number;
   /** Standard output and standard error. */
   readonly output: readonly Readable[];
@@ -48,8 +48,8 @@ const idle: Shell[] = [];
 const compiled = new Map<string, boolean>();
 
 /** Prepares a command in a pooled shell. Returns null if it must be spawned directly. Named pipes are created in `directory`. */
-export async function holdInShell(command: ShellCommand, directory: string): Promise<Held | null> {
-  const shell = suits(command) ? (idle.pop() ?? (await startShell(directory))) : null;
+export async function holdInShell(command: ShellCommand, directory: string): Promise<HeldProcess | null> {
+  const shell = canRunInPool(command) ? (idle.pop() ?? (await startShell(directory))) : null;
   if (shell === null) return null;
   const pipes = shell.pipes.map(openPipe);
   const ended = new Promise<readonly [number | null, string | null]>((resolve) => {
@@ -65,7 +65,7 @@ export async function holdInShell(command: ShellCommand, directory: string): Pro
     pid: shell.process.pid!,
     output: pipes.map(({ reader }) => reader),
     ended,
-    release: () => void shell.process.stdin.write(lineOf(command, shell.pipes)),
+    release: () => void shell.process.stdin.write(buildShellLine(command, shell.pipes)),
     reuse() {
       if (idle.length < IDLE_MAX && shell.process.exitCode === null && shell.process.signalCode === null) idle.push(shell);
       else shell.process.stdin.end();
@@ -80,7 +80,7 @@ export async function closeShells(): Promise<void> {
   );
 }
 
-function suits({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
+function canRunInPool({ argv, cwd, env, stdin = '' }: ShellCommand): boolean {
   return (
     process.platform === 'linux' &&
     stdin.length <= STDIN_LENGTH_MAX &&
@@ -111,9 +111,9 @@ function isCompiled(path: string): boolean {
  * Builds the shell line. The braces keep a truncated line from running. `kill` ends any processes left by a git filter or hook,
  * and the shell itself traps that signal.
  */
-function lineOf({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
+function buildShellLine({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
   const variables = Object.entries(env).map(([name, value]) => singleQuoted(`${name}=${value}`));
-  const run = `(${marking(execution)}cd -P ${singleQuoted(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(singleQuoted).join(' ')})`;
+  const run = `(${markCommand(execution)}cd -P ${singleQuoted(cwd)} || exit 126; unset OLDPWD; export ${variables.join(' ')}; exec ${argv.map(singleQuoted).join(' ')})`;
   const parts = (stdin ?? '').split('\0').map(singleQuoted);
   const last = parts.pop()!;
   const feed = `{ ${parts.length > 0 ? `printf '%s\\0' ${parts.join(' ')}; ` : ''}printf %s ${last}; }`;
@@ -134,12 +134,12 @@ function startShell(parent: string): Promise<Shell | null> {
         resolve(exitCode === 0 ? shell : null);
       },
     };
-    const gone = (exitCode: number | null, signalName: string | null): void => {
+    const onExit = (exitCode: number | null, signalName: string | null): void => {
       if (idle.includes(shell)) idle.splice(idle.indexOf(shell), 1);
       shell.report(signalName === null ? exitCode || 126 : null, signalName);
       rmSync(directory, { recursive: true, force: true });
     };
-    child.once('error', () => gone(null, null)).once('exit', gone);
+    child.once('error', () => onExit(null, null)).once('exit', onExit);
     child.stdin.on('error', () => undefined); // the exit status reports any failure
     child.stdout.on('data', (line: Buffer) => shell.report(Number(line.toString()), null));
     // The trap lets the shell survive SIGTERM, so git has the usual grace period to remove its lock files.

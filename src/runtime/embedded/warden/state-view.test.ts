@@ -2,7 +2,7 @@ import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { View } from './state-view.ts';
+import { StateView } from './state-view.ts';
 
 const login = (tokens: Record<string, string>): string =>
   JSON.stringify(Object.fromEntries(Object.entries(tokens).map(([account, refreshToken]) => [account, { refreshToken }])));
@@ -18,15 +18,15 @@ const isLocked = (directory: string): boolean => fs.existsSync(join(directory, '
 function folder() {
   const top = fs.mkdtempSync(join(tmpdir(), 'skein-view-'));
   const real = join(top, 'real');
-  const views: View[] = [];
+  const views: StateView[] = [];
   fs.mkdirSync(real);
   write(real, login({ a: 'a0', b: 'b0' }));
   onTestFinished(() => {
     for (const view of views) view.close();
     fs.rmSync(top, { recursive: true });
   });
-  const open = (): View => {
-    const view = new View(real, join(top, String(views.length)), new Set(['settings.json']));
+  const open = (): StateView => {
+    const view = new StateView(real, join(top, String(views.length)), new Set(['settings.json']));
     view.populate();
     view.follow();
     views.push(view);

@@ -4,7 +4,7 @@
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { holdsLogin, isSame, LoginMerge, parseEntries } from '../login-file.ts';
+import { containsLogin, isSame, LoginMerge, parseEntries } from '../login-file.ts';
 import { entryAt, namesIn, realPath } from '../paths.ts';
 import { MirroredLocks } from './mirrored-locks.ts';
 
@@ -21,12 +21,12 @@ const DATABASE = /\.(?:db|sqlite3?)$/;
 const DATABASE_FILE = /\.(?:db|sqlite3?)(?:-wal|-shm|-journal)?$/;
 
 /** Returns a string that changes whenever a regular file does, or null for anything else. */
-export function versionOf(path: string): string | null {
+export function fileVersion(path: string): string | null {
   const entry = entryAt(path);
   return entry?.isFile() === true ? `${entry.dev}:${entry.ino}:${entry.size}:${entry.mtimeMs}` : null;
 }
 
-export class View {
+export class StateView {
   readonly real: string;
   readonly view: string;
   readonly #guarded: ReadonlySet<string>;
@@ -38,7 +38,7 @@ export class View {
   /** The resolved paths of login files that are symbolic links. */
   readonly #targets = new Map<string, string>();
   readonly #locks: MirroredLocks;
-  readonly #followers: { close(): void }[] = [];
+  readonly #watchers: { close(): void }[] = [];
 
   constructor(real: string, view: string, guarded: ReadonlySet<string>) {
     this.real = real;
@@ -54,13 +54,13 @@ export class View {
     for (const name of namesIn(this.real).filter((each) => DATABASE.test(each) && !this.#guarded.has(each)))
       if (usesWriteAheadLog(join(this.real, name)))
         for (const suffix of ['-wal', '-shm'])
-          attempt(() => fs.writeFileSync(join(this.real, name + suffix), '', { flag: 'wx', mode: 0o600 }));
+          collectErrors(() => fs.writeFileSync(join(this.real, name + suffix), '', { flag: 'wx', mode: 0o600 }));
     for (const name of namesIn(this.real).filter((each) => !PRIVATE.test(each))) {
       const [real, view] = [join(this.real, name), join(this.view, name)];
       const entry = entryAt(real);
       if (entry?.isSymbolicLink() === true) {
         if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) fs.copyFileSync(real, view);
-        else if (holdsLogin(entriesOf(realPath(real) ?? real))) this.#targets.set(name, realPath(real)!);
+        else if (containsLogin(readLoginEntries(realPath(real) ?? real))) this.#targets.set(name, realPath(real)!);
         else fs.symlinkSync(fs.readlinkSync(real), view);
       } else if (entry?.isDirectory() === true) {
         fs.mkdirSync(view);
@@ -86,24 +86,24 @@ export class View {
   /** Keeps both sides synchronized until `close`. */
   follow(): void {
     const timer = setInterval(() => this.#sync(false), POLL_MS).unref();
-    this.#followers.push({ close: () => clearInterval(timer) });
+    this.#watchers.push({ close: () => clearInterval(timer) });
     let isPending = false;
     const changed = (_: string, name: string | null): void => {
       if (isPending || (name !== null && (DATABASE_FILE.test(name) || LOG.test(name)))) return;
       isPending = true;
       setImmediate(() => {
         isPending = false;
-        if (this.#followers.length > 0) this.#sync(false);
+        if (this.#watchers.length > 0) this.#sync(false);
       });
     };
     // If the user's limit on file watches is reached, polling still works.
     for (const path of [this.real, this.view])
-      attempt(() => this.#followers.push(fs.watch(path, { persistent: false }, changed).on('error', () => undefined)));
+      collectErrors(() => this.#watchers.push(fs.watch(path, { persistent: false }, changed).on('error', () => undefined)));
   }
 
   /** Saves the program's changes, however it ended, and releases its locks. Returns the error messages. */
   close(): string[] {
-    for (const follower of this.#followers.splice(0)) follower.close();
+    for (const watcher of this.#watchers.splice(0)) watcher.close();
     const problems = this.#sync(true);
     this.#locks.close();
     return problems;
@@ -119,13 +119,13 @@ export class View {
     const names = list().filter((name) => !this.#guarded.has(name) && !this.#mounted.has(name) && !PRIVATE.test(name));
     const databases = last ? names.filter((name) => DATABASE.test(name) && entryAt(join(this.real, name)) === null) : [];
     const problems = names.flatMap((name) =>
-      attempt(() => {
+      collectErrors(() => {
         const [real, view] = [join(this.real, name), join(this.view, name)];
         if (entryAt(view)?.isDirectory() === true) {
           if (last) inDirectory(this.real, (directory) => merge(view, join(directory, name)));
         } else if (!DATABASE_FILE.test(name)) this.#syncFile(name, this.#targets.get(name) ?? real, view);
         // A database is saved together with its log, and never over one that another program has created meanwhile.
-        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && versionOf(view) !== null) put(view, real);
+        else if (databases.includes(name.replace(/-(?:wal|shm|journal)$/, '')) && fileVersion(view) !== null) copyOrLink(view, real);
       }),
     );
     release();
@@ -133,39 +133,39 @@ export class View {
   }
 
   #syncFile(name: string, real: string, view: string): void {
-    const now = { real: versionOf(real), view: versionOf(view) };
+    const now = { real: fileVersion(real), view: fileVersion(view) };
     const agreed = this.#agreed.get(name) ?? { real: null, view: null };
-    const [changedHere, changedThere] = [now.view !== agreed.view, now.real !== agreed.real];
-    if (!changedHere && !changedThere) return;
+    const [viewChanged, realChanged] = [now.view !== agreed.view, now.real !== agreed.real];
+    if (!viewChanged && !realChanged) return;
     if (this.#syncLogin(name, { real, view }, now)) return;
     if (now.real === now.view) this.#agreed.set(name, now);
-    else if (changedHere && now.view !== null && !(changedThere && isNewer(real, view))) {
-      if (entryAt(real)?.isSymbolicLink() !== true) this.#agreed.set(name, { real: put(view, real), view: now.view });
-    } else if (changedThere && now.real !== null) this.#agreed.set(name, { real: now.real, view: put(real, view) });
-    else if (changedHere || changedThere) {
-      fs.rmSync(changedThere ? view : real, { force: true });
+    else if (viewChanged && now.view !== null && !(realChanged && isNewer(real, view))) {
+      if (entryAt(real)?.isSymbolicLink() !== true) this.#agreed.set(name, { real: copyOrLink(view, real), view: now.view });
+    } else if (realChanged && now.real !== null) this.#agreed.set(name, { real: now.real, view: copyOrLink(real, view) });
+    else if (viewChanged || realChanged) {
+      fs.rmSync(realChanged ? view : real, { force: true });
       this.#agreed.delete(name);
     }
   }
 
   /** Merges a login file. Returns false if the file is not a login, or the user has removed it. */
   #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
-    const held = { real: entriesOf(paths.real), view: entriesOf(paths.view) };
-    if (versions.real === null || !(this.#logins.has(name) || holdsLogin(held.real) || holdsLogin(held.view))) return false;
+    const contents = { real: readLoginEntries(paths.real), view: readLoginEntries(paths.view) };
+    if (versions.real === null || !(this.#logins.has(name) || containsLogin(contents.real) || containsLogin(contents.view))) return false;
     // Unparsable content means that a program is still rewriting the file in place.
-    if (held.real === null || (held.view === null && versions.view !== null)) return true;
+    if (contents.real === null || (contents.view === null && versions.view !== null)) return true;
     const login = this.#logins.get(name) ?? new LoginMerge();
     this.#logins.set(name, login);
-    const merged = login.merge(held.real, held.view ?? {});
+    const merged = login.merge(contents.real, contents.view ?? {});
     const saved = { ...versions };
     for (const side of ['real', 'view'] as const) {
-      if (isSame(held[side], merged)) continue;
+      if (isSame(contents[side], merged)) continue;
       saved[side] = replace(paths[side], (temporary) => {
         fs.writeFileSync(temporary, JSON.stringify(merged, null, 2), { flag: 'wx', mode: 0o600, flush: side === 'real' });
-        if (versionOf(paths[side]) !== versions[side]) throw new Error(`${name} changed while it was being saved`);
+        if (fileVersion(paths[side]) !== versions[side]) throw new Error(`${name} changed while it was being saved`);
       });
     }
-    login.agree(merged, held.real);
+    login.agree(merged, contents.real);
     this.#agreed.set(name, saved);
     return true;
   }
@@ -173,10 +173,10 @@ export class View {
 
 type Side = 'real' | 'view';
 
-export function entriesOf(path: string): ReturnType<typeof parseEntries> {
+export function readLoginEntries(path: string): ReturnType<typeof parseEntries> {
   let text = '';
   if ((entryAt(path)?.size ?? Infinity) <= COPY_BYTES_MAX)
-    attempt(() => withFile(path, (fd) => (text = fs.readFileSync(fd, 'utf8'))));
+    collectErrors(() => withFile(path, (fd) => (text = fs.readFileSync(fd, 'utf8'))));
   return parseEntries(text);
 }
 
@@ -184,7 +184,7 @@ export const isNewer = (path: string, other: string): boolean => (entryAt(path)?
 
 function usesWriteAheadLog(path: string): boolean {
   const header = Buffer.alloc(20);
-  attempt(() => withFile(path, (fd) => fs.readSync(fd, header)));
+  collectErrors(() => withFile(path, (fd) => fs.readSync(fd, header)));
   return header.toString('latin1', 0, 15) === 'SQLite format 3' && header[18] === 2;
 }
 
@@ -202,10 +202,10 @@ function withFile(path: string, use: (fd: number) => unknown): void {
 let incoming = 0;
 
 /** Atomically replaces `to` with a copy of `from` or a hard link to it. Returns the new version. */
-function put(from: string, to: string): string | null {
+function copyOrLink(from: string, to: string): string | null {
   return replace(to, (temporary) => {
     const isShared = LOG.test(from) || (entryAt(from)?.size ?? 0) > COPY_BYTES_MAX;
-    if (isShared && attempt(() => fs.linkSync(from, temporary)).length === 0) return;
+    if (isShared && collectErrors(() => fs.linkSync(from, temporary)).length === 0) return;
     withFile(from, (fd) => {
       const { mode, atime, mtime } = fs.fstatSync(fd);
       fs.writeFileSync(temporary, fs.readFileSync(fd), { flag: 'wx', mode: mode & 0o777 });
@@ -220,7 +220,7 @@ export function replace(path: string, write: (temporary: string) => void): strin
   const temporary = join(dirname(path), `${INCOMING}${process.pid}-${incoming}`);
   try {
     write(temporary);
-    const version = versionOf(temporary);
+    const version = fileVersion(temporary);
     if (version === null) throw new Error(`${basename(path)} is not a regular file`);
     fs.renameSync(temporary, path);
     return version;
@@ -241,17 +241,17 @@ export function inDirectory(path: string, use: (pinned: string) => void): void {
 
 /** Copies the directories and regular files below `from` into `to`. */
 function merge(from: string, to: string): void {
-  attempt(() => fs.mkdirSync(to, { mode: 0o700 }));
+  collectErrors(() => fs.mkdirSync(to, { mode: 0o700 }));
   inDirectory(to, (directory) => {
     for (const entry of fs.readdirSync(from, { withFileTypes: true })) {
       if (entry.isDirectory()) merge(join(from, entry.name), join(directory, entry.name));
-      else if (entry.isFile()) put(join(from, entry.name), join(directory, entry.name));
+      else if (entry.isFile()) copyOrLink(join(from, entry.name), join(directory, entry.name));
     }
   });
 }
 
 /** Runs an action. Returns its error message in an array, or an empty array on success. */
-export function attempt(action: () => void): string[] {
+export function collectErrors(action: () => void): string[] {
   try {
     action();
     return [];

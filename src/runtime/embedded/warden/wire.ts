@@ -37,7 +37,7 @@ export interface StartRequest {
   readonly accounts?: readonly Account[];
 }
 
-export type ToWarden =
+export type ToSupervisor =
   | StartRequest
   | { readonly verb: 'cancel'; readonly id: number }
   | { readonly verb: 'credit'; readonly id: number; readonly bytes: number }
@@ -46,17 +46,17 @@ export type ToWarden =
   | { readonly verb: 'close' };
 
 /** An execution's result without its output, which is sent beforehand in separate frames. */
-export type Ending = Omit<ExecResult, 'stdout' | 'stderr'>;
+export type ExecutionOutcome = Omit<ExecResult, 'stdout' | 'stderr'>;
 
 export type ToHost =
-  | { readonly verb: 'ready'; readonly cleaned: Cleaned }
+  | { readonly verb: 'ready'; readonly cleaned: CleanupCounts }
   | { readonly verb: 'started'; readonly id: number }
-  | { readonly verb: 'ended'; readonly id: number; readonly ending: Ending }
+  | { readonly verb: 'ended'; readonly id: number; readonly ending: ExecutionOutcome }
   | { readonly verb: 'halted'; readonly killed: number; readonly why: string }
   | { readonly verb: 'answer'; readonly request: number; readonly value: unknown };
 
 /** The counts of leftover processes that a supervisor found and killed on starting. */
-export interface Cleaned {
+export interface CleanupCounts {
   readonly groups: number;
   /** Processes that had left their process group and were found by their mark. */
   readonly escaped: number;
@@ -74,14 +74,14 @@ export interface ProcessStatus {
   readonly rssBytes: number;
 }
 
-export interface WardenStatus {
+export interface SupervisorStatus {
   readonly pid: number;
   readonly run: string;
   readonly halted: boolean;
   readonly processes: readonly ProcessStatus[];
 }
 
-export function jsonFrame(message: ToWarden | ToHost): Buffer {
+export function jsonFrame(message: ToSupervisor | ToHost): Buffer {
   const body = Buffer.from(JSON.stringify(message));
   const head = Buffer.allocUnsafe(5);
   head.writeUInt32BE(body.length + 1, 0);
@@ -110,12 +110,12 @@ export interface FrameSink {
 /** Splits a stream into frames. Throws on an invalid frame length. */
 export function frameReader(sink: FrameSink): (chunk: Buffer) => void {
   let parts: Buffer[] = [];
-  let held = 0;
+  let bufferedBytes = 0;
   let wanted = 5;
   return (chunk) => {
     parts.push(chunk);
-    held += chunk.length;
-    if (held < wanted) return;
+    bufferedBytes += chunk.length;
+    if (bufferedBytes < wanted) return;
     let all = parts.length === 1 ? chunk : Buffer.concat(parts);
     for (;;) {
       wanted = all.length < 4 ? 5 : all.readUInt32BE(0) + 4;
@@ -128,6 +128,6 @@ export function frameReader(sink: FrameSink): (chunk: Buffer) => void {
       all = all.subarray(wanted);
     }
     parts = all.length === 0 ? [] : [all];
-    held = all.length;
+    bufferedBytes = all.length;
   };
 }

@@ -7,30 +7,30 @@ import type { Gate, HaltRecord } from '../../../core/ports/index.ts';
 import { LEASE_MS, type SimHalt, SimHaltRegister } from '../halt.ts';
 import type { Simulation } from '../simulation.ts';
 import type { FleetOptions } from './options.ts';
-import type { Report } from './watch.ts';
+import type { ReportViolation } from './watch.ts';
 
 const POLICY = 'spine';
 const ALL = 'global';
 
 /** The input to the policy: part of an activity's payload or of a message. */
-export interface Deed {
+export interface PolicyInput {
   readonly risky: boolean;
 }
 
-export class Authority {
+export class FleetAuthority {
   readonly gate: Gate;
   /** Each host's halt port, which survives its restarts. */
   readonly halts: readonly SimHalt[];
   readonly #simulation: Simulation;
   readonly #denied: FleetOptions['denied'];
   readonly #names: readonly string[];
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #register: SimHaltRegister;
   /** The newest durable order for each scope, and when it became durable. */
   readonly #durable = new Map<string, { readonly record: HaltRecord; readonly since: Millis }>();
   #epoch = 0;
 
-  constructor(simulation: Simulation, { denied }: FleetOptions, names: readonly string[], report: Report) {
+  constructor(simulation: Simulation, { denied }: FleetOptions, names: readonly string[], report: ReportViolation) {
     this.#simulation = simulation;
     this.#denied = denied;
     this.#names = names;
@@ -38,7 +38,7 @@ export class Authority {
     this.gate = {
       policy: POLICY,
       decide: ({ kind, id, input }) => {
-        const verdict = this.#denies(input as Deed) ? 'deny' : 'allow';
+        const verdict = this.#denies(input as PolicyInput) ? 'deny' : 'allow';
         return { verdict, id: `${kind}/${id}`, policy: POLICY, reason: 'risky-tasks' };
       },
     };
@@ -53,16 +53,16 @@ export class Authority {
   /** Halts a host, or all hosts if `host` is -1, and resumes after `lasts`. */
   halt(host: number, lasts: Millis): void {
     const scope = host < 0 ? ALL : `host/${this.#names[host]!}`;
-    const ends = this.#say(scope, 'HALTED');
-    this.#simulation.timeline.after(lasts, () => void this.#say(scope, 'RUNNING', ends));
+    const ends = this.#appendOrder(scope, 'HALTED');
+    this.#simulation.timeline.after(lasts, () => void this.#appendOrder(scope, 'RUNNING', ends));
   }
 
   /** Checks an effect that is starting on a host. The last argument has the halt orders that the host has received, by scope. */
-  began(host: number, what: string, deed: Deed, told: ReadonlyMap<string, HaltRecord>): void {
-    if (this.#denies(deed)) this.#report('gate', `${what} while it is denied`);
+  checkEffect(host: number, what: string, input: PolicyInput, received: ReadonlyMap<string, HaltRecord>): void {
+    if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);
     const { now } = this.#simulation;
     for (const scope of [ALL, `host/${this.#names[host]!}`]) {
-      if (told.get(scope)?.state === 'HALTED')
+      if (received.get(scope)?.state === 'HALTED')
         this.#report('halt', `${what} on host ${host}, which had received the halt of ${scope}`);
       const durable = this.#durable.get(scope);
       if (durable?.record.state === 'HALTED' && now >= durable.since + LEASE_MS)
@@ -71,11 +71,11 @@ export class Authority {
   }
 
   /** Appends an order and returns its epoch. `ends` is the epoch of the halt that it lifts. */
-  #say(scope: string, state: HaltRecord['state'], ends?: number): number {
+  #appendOrder(scope: string, state: HaltRecord['state'], ends?: number): number {
     this.#epoch += 1;
     const { now } = this.#simulation;
-    const said = { scope, epoch: this.#epoch, state, by: 'operator', reason: 'drill', at: now };
-    const record: HaltRecord = ends === undefined ? said : { ...said, ends };
+    const order = { scope, epoch: this.#epoch, state, by: 'operator', reason: 'drill', at: now };
+    const record: HaltRecord = ends === undefined ? order : { ...order, ends };
     this.#register.append(record, () => {
       this.#simulation.record('halt', scope, record.epoch);
       const known = this.#durable.get(scope);
@@ -85,7 +85,7 @@ export class Authority {
     return record.epoch;
   }
 
-  #denies({ risky }: Deed): boolean {
+  #denies({ risky }: PolicyInput): boolean {
     const [from, until] = this.#denied;
     return risky && this.#simulation.now >= from && this.#simulation.now < until;
   }

@@ -4,15 +4,15 @@
  * they converge. Durable table: `cell`.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { type Cell, Cells, CellSet, type CellWrite, SetCell } from './contracts.ts';
 import type { FleetShape } from './desk.ts';
 
-const TELL = 'tell';
-const TELL_EVERY: Millis = 3000;
+const GOSSIP = 'tell';
+const GOSSIP_EVERY: Millis = 3000;
 
-export class Board implements Room {
+export class Board implements Actor {
   readonly name = 'board';
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [SetCell, Cells];
@@ -30,11 +30,11 @@ export class Board implements Room {
       const cell = value as unknown as Cell;
       this.#cells.set(cell.key, cell);
     }
-    out.timer(TELL, now + TELL_EVERY);
+    out.timer(GOSSIP, now + GOSSIP_EVERY);
   }
 
-  handle(input: RoomInput, { now }: Context, out: Effects): void {
-    if (input.kind === 'timer') return this.#tell(now, out);
+  handle(input: ActorInput, { now }: Context, out: Effects): void {
+    if (input.kind === 'timer') return this.#gossip(now, out);
     if (input.kind === 'activity') return;
     const { type, data } = input.envelope;
     if (type === Cells.type) {
@@ -59,14 +59,14 @@ export class Board implements Room {
   }
 
   /** Sends all cells to one other host, round robin, so that anything lost is sent again later. */
-  #tell(now: Millis, out: Effects): void {
+  #gossip(now: Millis, out: Effects): void {
     const { hosts, me } = this.#shape;
     this.#peer = (this.#peer + 1) % hosts.length;
     if (this.#peer === me) this.#peer = (this.#peer + 1) % hosts.length;
     if (this.#cells.size > 0 && this.#peer !== me) {
       const data = { cells: this.query() };
-      out.send({ contract: Cells, data, audience: hosts[this.#peer]!, subject: TELL, priority: 2, ttl: 5000 });
+      out.send({ contract: Cells, data, audience: hosts[this.#peer]!, subject: GOSSIP, priority: 2, ttl: 5000 });
     }
-    out.timer(TELL, now + TELL_EVERY);
+    out.timer(GOSSIP, now + GOSSIP_EVERY);
   }
 }

@@ -4,7 +4,7 @@
  * replies are recorded, and the fleet's final state is checked against them.
  */
 import { host as hostContracts } from '../../../core/contracts/index.ts';
-import { type Id, type IdSource, idSource, type Millis, PassingMap, type Random } from '../../../core/kernel/index.ts';
+import { type Id, type IdSource, idSource, type Millis, HighChurnMap, type Random } from '../../../core/kernel/index.ts';
 import type { Bus } from '../../../core/ports/index.ts';
 import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
 import { checkLinearizability, type Operation, type SequentialModel } from '../../../core/structures/index.ts';
@@ -13,25 +13,25 @@ import type { SimNetwork } from '../network.ts';
 import type { Simulation } from '../simulation.ts';
 import {
   Add,
-  type Answer,
+  type RegisterReply,
   Answered,
   type Cell,
   CellSet,
   Change,
-  type Operate,
+  type RegisterOperation,
   Read,
   Retry,
   SetCell,
   Submit,
 } from './contracts.ts';
 import type { FleetOptions } from './options.ts';
-import type { Report } from './watch.ts';
+import type { ReportViolation } from './watch.ts';
 
 export const CALLERS = 4;
 export const REGISTERS = 3;
 export const CELLS = 3;
-const ASK_AGAIN: Millis = 1500;
-const ANSWER_WITHIN: Millis = 2500; // after this timeout, the operation's result counts as unknown
+const RESEND_MS: Millis = 1500;
+const REPLY_TIMEOUT_MS: Millis = 2500; // after this timeout, the operation's result counts as unknown
 const LINEARIZABILITY_STEPS_MAX = 400_000;
 
 interface Write {
@@ -51,15 +51,15 @@ export class Callers {
   readonly #simulation: Simulation;
   readonly #options: FleetOptions;
   readonly #hosts: readonly string[];
-  readonly #report: Report;
+  readonly #report: ReportViolation;
   readonly #random: Random;
   readonly #ids: IdSource = idSource('ca11e4000001', 1);
   readonly #buses: readonly Bus[];
   readonly #network: SimNetwork;
   /** Messages sent but not acknowledged, by id. */
-  readonly #asking = new PassingMap<string, Envelope>();
-  readonly #waiting = new PassingMap<string, (data: unknown) => void>();
-  readonly #history: Operation<Operate, Answer>[] = [];
+  readonly #unacknowledged = new HighChurnMap<string, Envelope>();
+  readonly #waiting = new HighChurnMap<string, (data: unknown) => void>();
+  readonly #history: Operation<RegisterOperation, RegisterReply>[] = [];
   readonly #writers: Writer[];
   readonly submitted: Set<string> = new Set();
   readonly acknowledged: Set<string> = new Set();
@@ -67,7 +67,7 @@ export class Callers {
   /** The number of scheduled or unfinished operations. */
   #busy = 0;
 
-  constructor(simulation: Simulation, options: FleetOptions, network: SimNetwork, hosts: readonly string[], report: Report) {
+  constructor(simulation: Simulation, options: FleetOptions, network: SimNetwork, hosts: readonly string[], report: ReportViolation) {
     this.#simulation = simulation;
     this.#options = options;
     this.#hosts = hosts;
@@ -90,33 +90,33 @@ export class Callers {
 
   /** True once every request has been sent and has been answered or has timed out. */
   get done(): boolean {
-    return this.#busy === 0 && this.#asking.size === 0;
+    return this.#busy === 0 && this.#unacknowledged.size === 0;
   }
 
   /** Called when a host reports a message as durable or as a duplicate. */
   onAcknowledged(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
-    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#heard(id), envelope.id);
+    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#onAck(id), envelope.id);
   }
 
   /** Called when a host permanently rejects a message. */
   onRefused(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
-    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#asking.delete(id), envelope.id);
+    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#unacknowledged.delete(id), envelope.id);
   }
 
   /** Asks a host to retry one of its dead letters. */
   retryLetter(host: number, key: string): void {
-    this.#ask(0, hostContracts.RetryDead, { key }, this.#hosts[host]!, `${key}/retry/${this.#ids.next()}`);
+    this.#sendReliably(0, hostContracts.RetryDead, { key }, this.#hosts[host]!, `${key}/retry/${this.#ids.next()}`);
   }
 
   retry(task: string): void {
-    this.#ask(0, Retry, { task }, this.#hosts[hostOfTask(task, this.#hosts.length)]!, `${task}/retry/${this.#ids.next()}`);
+    this.#sendReliably(0, Retry, { task }, this.#hosts[taskHostIndex(task, this.#hosts.length)]!, `${task}/retry/${this.#ids.next()}`);
   }
 
   /** Checks the final cell values and the linearizability of the registers against the replies that the clients received. */
   end(cells: ReadonlyMap<string, number>): void {
-    for (const { key, writes } of this.#writers) this.#judgeCell(key, writes, cells.get(key) ?? 0);
+    for (const { key, writes } of this.#writers) this.#checkCell(key, writes, cells.get(key) ?? 0);
     const verdict = checkLinearizability(REGISTER, this.#history, LINEARIZABILITY_STEPS_MAX);
     if (verdict.verdict === 'ok') return;
     const what = verdict.verdict === 'unknown' ? `not decided for ${verdict.parts.join(' ')}` : verdict.violation.part;
@@ -126,7 +126,7 @@ export class Callers {
   /**
    * A cell must contain the last acknowledged write, a later one, or an unacknowledged one, which may take effect at any time.
    */
-  #judgeCell(key: string, writes: readonly Write[], found: number): void {
+  #checkCell(key: string, writes: readonly Write[], found: number): void {
     const last = writes.findLastIndex(({ answered }) => answered) + 1;
     if (last === 0 || found >= last) return;
     if (found > 0 && !writes[found - 1]!.answered) return;
@@ -160,49 +160,49 @@ export class Callers {
 
   #submit(caller: number, data: { task: string; cell: number; risky: boolean }): void {
     this.submitted.add(data.task);
-    this.#ask(caller, Submit, data, this.#hosts[hostOfTask(data.task, this.#hosts.length)]!, data.task);
+    this.#sendReliably(caller, Submit, data, this.#hosts[taskHostIndex(data.task, this.#hosts.length)]!, data.task);
   }
 
   #add(caller: number, key: string): void {
     this.added.set(key, (this.added.get(key) ?? 0) + 1);
-    this.#ask(caller, Add, { key }, this.#hosts[0]!, `${key}/${this.added.get(key)}`);
+    this.#sendReliably(caller, Add, { key }, this.#hosts[0]!, `${key}/${this.added.get(key)}`);
   }
 
   /** Sends a message repeatedly, with one idempotency key, until it is acknowledged. */
-  #ask<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): void {
+  #sendReliably<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): void {
     const envelope = this.#envelope(caller, contract, data, audience, idempotencyKey);
-    this.#asking.set(envelope.id, envelope);
-    this.#offer(caller, envelope);
+    this.#unacknowledged.set(envelope.id, envelope);
+    this.#resend(caller, envelope);
   }
 
-  #offer(caller: number, envelope: Envelope): void {
-    if (!this.#asking.has(envelope.id)) return;
+  #resend(caller: number, envelope: Envelope): void {
+    if (!this.#unacknowledged.has(envelope.id)) return;
     this.#buses[caller]!.send(envelope);
-    this.#simulation.timeline.after(ASK_AGAIN, () => this.#offer(caller, envelope));
+    this.#simulation.timeline.after(RESEND_MS, () => this.#resend(caller, envelope));
   }
 
-  #heard(id: Id): void {
-    const envelope = this.#asking.get(id);
+  #onAck(id: Id): void {
+    const envelope = this.#unacknowledged.get(id);
     if (envelope === undefined) return;
-    this.#asking.delete(id);
+    this.#unacknowledged.delete(id);
     if (envelope.type === Submit.type) this.acknowledged.add((envelope.data as { task: string }).task);
   }
 
   #receive({ type, data }: Envelope): boolean {
-    const key = type === Answered.type ? (data as Answer).op : type === CellSet.type ? cellName(data as Cell) : '';
-    const told = this.#waiting.get(key);
-    if (told !== undefined) {
+    const key = type === Answered.type ? (data as RegisterReply).op : type === CellSet.type ? cellName(data as Cell) : '';
+    const onReply = this.#waiting.get(key);
+    if (onReply !== undefined) {
       this.#waiting.delete(key);
-      told(data);
+      onReply(data);
     }
     return true;
   }
 
   /** Waits for a reply, with a timeout. */
-  #await(key: string, told: (data: unknown) => void, gaveUp: () => void): void {
-    this.#waiting.set(key, told);
-    this.#simulation.timeline.after(ANSWER_WITHIN, () => {
-      if (this.#waiting.delete(key)) gaveUp();
+  #await(key: string, onReply: (data: unknown) => void, onTimeout: () => void): void {
+    this.#waiting.set(key, onReply);
+    this.#simulation.timeline.after(REPLY_TIMEOUT_MS, () => {
+      if (this.#waiting.delete(key)) onTimeout();
     });
   }
 
@@ -215,16 +215,16 @@ export class Callers {
       const register = random.below(REGISTERS);
       const [op, value, expected] = [`${caller}/${left}`, 1 + random.below(5), random.below(6)];
       const does = (['read', 'write', 'cas', 'read'] as const)[random.below(4)]!;
-      const input: Operate = { op, register: `r${register}`, does, value, expected, caller: callerAddress(caller) };
+      const input: RegisterOperation = { op, register: `r${register}`, does, value, expected, caller: callerAddress(caller) };
       const calledAt = timeline.now;
-      const next = (returned: Operation<Operate, Answer>['returned']): void => {
+      const next = (returned: Operation<RegisterOperation, RegisterReply>['returned']): void => {
         this.#busy -= 1;
         this.#history.push({ client: caller, input, calledAt, returned });
         this.#operate(caller, left - 1);
       };
       this.#await(
         op,
-        (data) => next({ at: timeline.now, output: data as Answer }),
+        (data) => next({ at: timeline.now, output: data as RegisterReply }),
         () => next(null),
       );
       const contract = does === 'read' ? Read : Change;
@@ -273,7 +273,7 @@ export class Callers {
   }
 }
 
-const REGISTER: SequentialModel<number, Operate, Answer> = {
+const REGISTER: SequentialModel<number, RegisterOperation, RegisterReply> = {
   initial: 0,
   identity: (state) => state,
   part: ({ register }) => register,
@@ -300,6 +300,6 @@ function cellName({ key, value }: Cell): string {
 }
 
 /** Returns the host that owns a task. Tasks are spread over all hosts. */
-export function hostOfTask(task: string, hosts: number): number {
+export function taskHostIndex(task: string, hosts: number): number {
   return Number(task.slice(task.indexOf('-') + 1)) % hosts;
 }

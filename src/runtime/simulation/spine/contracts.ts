@@ -47,12 +47,12 @@ export const Finished: Contract<Finish> = defineContract(
   EPHEMERAL,
 );
 
-export interface Hear {
+export interface ResultAck {
   readonly task: string;
   readonly fence: number;
 }
 /** The dispatcher has durably recorded the result, so the worker pool may forget the lease. */
-export const Heard: Contract<Hear> = defineContract('spine.event.heard.v1', Type.Object({ task: Text, fence: Count }), EPHEMERAL);
+export const ResultAcknowledged: Contract<ResultAck> = defineContract('spine.event.heard.v1', Type.Object({ task: Text, fence: Count }), EPHEMERAL);
 
 export interface Payment {
   readonly task: string;
@@ -66,13 +66,13 @@ export const Pay: Contract<Payment> = defineContract('spine.intent.pay.v1', Type
 /** An operator retries a task that became a dead letter. */
 export const Retry: Contract<{ readonly task: string }> = defineContract('spine.intent.retry.v1', Type.Object({ task: Text }));
 
-export interface Beat {
+export interface HeartbeatData {
   readonly host: number;
   readonly agents: number;
   readonly free: number;
 }
 /** One heartbeat for all agents of a host. */
-export const Heartbeat: Contract<Beat> = defineContract(
+export const Heartbeat: Contract<HeartbeatData> = defineContract(
   'spine.state.heartbeat.v1',
   Type.Object({ host: Count, agents: Count, free: Count }),
   { ...EPHEMERAL, ttlMax: 10_000 },
@@ -81,7 +81,7 @@ export const Heartbeat: Contract<Beat> = defineContract(
 /** Increments a counter. Only its idempotency key keeps a repeat from counting twice. */
 export const Add: Contract<{ readonly key: string }> = defineContract('spine.intent.add.v1', Type.Object({ key: Text }));
 
-export interface Operate {
+export interface RegisterOperation {
   readonly op: string;
   readonly register: string;
   readonly does: 'read' | 'write' | 'cas';
@@ -92,16 +92,16 @@ export interface Operate {
 }
 const does = Type.Union([Type.Literal('read'), Type.Literal('write'), Type.Literal('cas')]);
 const operate = Type.Object({ op: Text, register: Text, does, value: Count, expected: Count, caller: Text });
-export const Change: Contract<Operate> = defineContract('spine.intent.change.v1', operate);
-export const Read: Contract<Operate> = defineContract('spine.intent.read.v1', operate, EPHEMERAL);
+export const Change: Contract<RegisterOperation> = defineContract('spine.intent.change.v1', operate);
+export const Read: Contract<RegisterOperation> = defineContract('spine.intent.read.v1', operate, EPHEMERAL);
 
-export interface Answer {
+export interface RegisterReply {
   readonly op: string;
   /** Whether a compare-and-set found the expected value. */
   readonly ok: boolean;
   readonly value: number;
 }
-export const Answered: Contract<Answer> = defineContract(
+export const Answered: Contract<RegisterReply> = defineContract(
   'spine.event.answered.v1',
   Type.Object({ op: Text, ok: Type.Boolean(), value: Count }),
   EPHEMERAL,
@@ -143,7 +143,7 @@ export const FLEET_CONTRACTS: readonly Contract[] = [
   Submit,
   Granted,
   Finished,
-  Heard,
+  ResultAcknowledged,
   Retry,
   Heartbeat,
   Add,

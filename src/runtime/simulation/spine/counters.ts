@@ -6,9 +6,9 @@
  * Durable tables: `tally`, `register`, `paid`, `sent` and `taken`. The stream's acknowledged position is kept only in memory.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { Add, Answered, Change, type Operate, Pay, type Payment, type Progress, Read, Step, Stepped } from './contracts.ts';
+import { Add, Answered, Change, type RegisterOperation, Pay, type Payment, type Progress, Read, Step, Stepped } from './contracts.ts';
 import type { FleetShape } from './desk.ts';
 
 const STREAM = 'stream';
@@ -24,7 +24,7 @@ export interface CountersView {
   readonly paid: ReadonlyMap<string, number>;
 }
 
-export class Counters implements Room {
+export class Counters implements Actor {
   readonly name = 'counters';
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [Add, Change, Read, Step, Stepped, Pay];
@@ -35,7 +35,7 @@ export class Counters implements Room {
   readonly #taken = new Map<number, number>();
   readonly #paid = new Map<string, number>();
   #sent = 0;
-  #heard = 0;
+  #acknowledged = 0;
 
   /** `entriesMax` is the length of the stream. */
   constructor(shape: FleetShape, entriesMax: number) {
@@ -55,7 +55,7 @@ export class Counters implements Room {
     out.timer(STREAM, now + STREAM_EVERY);
   }
 
-  handle(input: RoomInput, { now }: Context, out: Effects): void {
+  handle(input: ActorInput, { now }: Context, out: Effects): void {
     if (input.kind === 'timer') return this.#stream(now, out);
     if (input.kind === 'activity') return;
     const { type, data } = input.envelope;
@@ -74,11 +74,11 @@ export class Counters implements Room {
       }
       case Change.type:
       case Read.type:
-        return this.#operate(data as Operate, out);
+        return this.#operate(data as RegisterOperation, out);
       case Step.type:
-        return this.#take(data as Progress, out);
+        return this.#receiveEntry(data as Progress, out);
       case Stepped.type:
-        this.#heard = Math.max(this.#heard, (data as Progress).number);
+        this.#acknowledged = Math.max(this.#acknowledged, (data as Progress).number);
     }
   }
 
@@ -86,24 +86,24 @@ export class Counters implements Room {
     return { tallies: this.#tallies, sent: this.#sent, taken: this.#taken, paid: this.#paid };
   }
 
-  #operate({ op, register, does, value, expected, caller }: Operate, out: Effects): void {
-    const present = this.#registers.get(register) ?? 0;
-    const ok = does !== 'cas' || present === expected;
+  #operate({ op, register, does, value, expected, caller }: RegisterOperation, out: Effects): void {
+    const current = this.#registers.get(register) ?? 0;
+    const ok = does !== 'cas' || current === expected;
     if (does !== 'read' && ok) {
       this.#registers.set(register, value);
       out.put('register', register, value);
     }
-    out.send({ contract: Answered, data: { op, ok, value: present }, audience: caller, subject: register, ttl: 5000 });
+    out.send({ contract: Answered, data: { op, ok, value: current }, audience: caller, subject: register, ttl: 5000 });
   }
 
   /** Adds one entry to the stream, and resends all that the receiver has not acknowledged. */
   #stream(now: Millis, out: Effects): void {
     const { hosts, me } = this.#shape;
-    if (this.#sent < this.#entriesMax && this.#sent - this.#heard < WINDOW) {
+    if (this.#sent < this.#entriesMax && this.#sent - this.#acknowledged < WINDOW) {
       this.#sent += 1;
       out.put('sent', 'all', this.#sent);
     }
-    for (let number = this.#heard + 1; number <= this.#sent; number++)
+    for (let number = this.#acknowledged + 1; number <= this.#sent; number++)
       out.send({
         contract: Step,
         data: { from: me, number },
@@ -112,10 +112,10 @@ export class Counters implements Room {
         priority: 2,
         ttl: 5000,
       });
-    if (this.#heard < this.#entriesMax) out.timer(STREAM, now + STREAM_EVERY);
+    if (this.#acknowledged < this.#entriesMax) out.timer(STREAM, now + STREAM_EVERY);
   }
 
-  #take({ from, number }: Progress, out: Effects): void {
+  #receiveEntry({ from, number }: Progress, out: Effects): void {
     const taken = this.#taken.get(from) ?? 0;
     if (number === taken + 1) {
       this.#taken.set(from, number);

@@ -6,9 +6,9 @@
  * Durable table: `lease`. The agents' rows are rebuilt from it after a restart.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Outcome, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { type Finish, Finished, Granted, type Grant, type Hear, Heard, Heartbeat } from './contracts.ts';
+import { type Finish, Finished, Granted, type Grant, type ResultAck, ResultAcknowledged, Heartbeat } from './contracts.ts';
 import type { FleetShape } from './desk.ts';
 
 export interface LeaseRecord extends Grant {
@@ -29,13 +29,13 @@ export interface ApplyResult {
 }
 export const APPLY = 'spine.apply';
 
-const SAY_AGAIN: Millis = 1000;
+const RESEND_MS: Millis = 1000;
 const BEAT = 'beat';
 
-export class Crew implements Room {
+export class WorkerPool implements Actor {
   readonly name = 'crew';
   readonly recordVersion = 1;
-  readonly contracts: readonly Contract[] = [Granted, Heard];
+  readonly contracts: readonly Contract[] = [Granted, ResultAcknowledged];
   readonly #shape: FleetShape;
   /** Per agent: the number of heartbeats, and 1 while it has a task. */
   readonly #beats: Uint32Array;
@@ -60,16 +60,16 @@ export class Crew implements Room {
     out.timer(BEAT, now + 1);
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: Effects): void {
     switch (input.kind) {
       case 'message': {
         const { type, data } = input.envelope;
-        return type === Granted.type ? this.#take(data as Grant, context, out) : this.#heard(data as Hear, out);
+        return type === Granted.type ? this.#acceptGrant(data as Grant, context, out) : this.#onResultAck(data as ResultAck, out);
       }
       case 'timer': {
-        if (input.key === BEAT) return this.#beat(context.now, out);
+        if (input.key === BEAT) return this.#sendHeartbeat(context.now, out);
         const lease = this.#leases.get(input.key);
-        if (lease !== undefined && lease.stage !== 'doing') this.#say(lease, context.now, out);
+        if (lease !== undefined && lease.stage !== 'doing') this.#sendResult(lease, context.now, out);
         return;
       }
       case 'activity':
@@ -82,11 +82,11 @@ export class Crew implements Room {
     return this.#beats.reduce((sum, beats) => sum + beats, 0);
   }
 
-  #take(grant: Grant, { now }: Context, out: Effects): void {
-    const present = this.#leases.get(grant.task);
-    if (present !== undefined && present.fence >= grant.fence) return;
+  #acceptGrant(grant: Grant, { now }: Context, out: Effects): void {
+    const existing = this.#leases.get(grant.task);
+    if (existing !== undefined && existing.fence >= grant.fence) return;
     if (grant.until <= now) return; // the dispatcher reclaims an expired lease itself
-    const agent = present?.agent ?? this.#busy.indexOf(0);
+    const agent = existing?.agent ?? this.#busy.indexOf(0);
     if (agent < 0) return;
     this.#occupy(agent, 1);
     const lease: LeaseRecord = { ...grant, agent, stage: 'doing' };
@@ -103,18 +103,18 @@ export class Crew implements Room {
     const denied = outcome.status === 'refused' && outcome.refusal.reason === 'denied';
     const ended: LeaseRecord = { ...lease, stage: outcome.status === 'done' ? 'done' : denied ? 'denied' : 'failed' };
     this.#put(ended, out);
-    this.#say(ended, now, out);
+    this.#sendResult(ended, now, out);
   }
 
   /** Sends the result, and schedules a resend in case it or its acknowledgement is lost. */
-  #say({ task, fence, desk, stage }: LeaseRecord, now: Millis, out: Effects): void {
+  #sendResult({ task, fence, desk, stage }: LeaseRecord, now: Millis, out: Effects): void {
     if (stage === 'doing') return;
     const data: Finish = { task, fence, crew: this.#shape.me, status: stage };
     out.send({ contract: Finished, data, audience: this.#shape.hosts[desk]!, subject: task, ttl: 5000 });
-    out.timer(task, now + SAY_AGAIN);
+    out.timer(task, now + RESEND_MS);
   }
 
-  #heard({ task, fence }: Hear, out: Effects): void {
+  #onResultAck({ task, fence }: ResultAck, out: Effects): void {
     const lease = this.#leases.get(task);
     if (lease?.fence !== fence || lease.stage === 'doing') return;
     this.#leases.delete(task);
@@ -123,7 +123,7 @@ export class Crew implements Room {
     out.timer(task, null);
   }
 
-  #beat(now: Millis, out: Effects): void {
+  #sendHeartbeat(now: Millis, out: Effects): void {
     const { hosts, me, beatEvery } = this.#shape;
     for (let agent = 0; agent < this.#beats.length; agent++) this.#beats[agent]! += 1;
     const data = { host: me, agents: this.#beats.length, free: this.#free };

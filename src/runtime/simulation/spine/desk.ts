@@ -6,10 +6,10 @@
  * Durable table: `task`. The pools' last heartbeats and free agents are kept only in memory.
  */
 import { assert, type Json, type Millis } from '../../../core/kernel/index.ts';
-import type { Context, Effects, Room, RoomInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { fullJitter } from '../../../core/structures/index.ts';
-import { type Beat, type Finish, Finished, Granted, Heard, Heartbeat, Pay, Retry, Submit, type Task } from './contracts.ts';
+import { type HeartbeatData, type Finish, Finished, Granted, ResultAcknowledged, Heartbeat, Pay, Retry, Submit, type Task } from './contracts.ts';
 
 export interface TaskRecord extends Task {
   readonly state: 'ready' | 'leased' | 'done' | 'dead';
@@ -34,22 +34,22 @@ export interface FleetShape {
 const FAILURES_MAX = 5; // the same as the bus's redeliveries before a dead letter
 const RETRY_BASE: Millis = 100;
 const RETRY_CAP: Millis = 2000;
-const NOBODY_FREE: Millis = 500; // how long to wait for heartbeats when no agent is free
+const NO_CAPACITY_RETRY_MS: Millis = 500; // how long to wait for heartbeats when no agent is free
 
-export class Desk implements Room {
+export class Dispatcher implements Actor {
   readonly name = 'desk';
   readonly recordVersion = 1;
   readonly contracts: readonly Contract[] = [Submit, Finished, Heartbeat, Retry];
   readonly #shape: FleetShape;
   readonly #tasks = new Map<string, TaskRecord>();
   readonly #free: number[];
-  readonly #heardAt: Millis[];
+  readonly #lastHeartbeatAt: Millis[];
   #next: number;
 
   constructor(shape: FleetShape) {
     this.#shape = shape;
     this.#free = shape.hosts.map(() => 0);
-    this.#heardAt = shape.hosts.map(() => 0);
+    this.#lastHeartbeatAt = shape.hosts.map(() => 0);
     this.#next = shape.me;
   }
 
@@ -61,8 +61,8 @@ export class Desk implements Room {
     }
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
-    if (input.kind === 'timer') return this.#due(input.key, context, out);
+  handle(input: ActorInput, context: Context, out: Effects): void {
+    if (input.kind === 'timer') return this.#onTimer(input.key, context, out);
     if (input.kind === 'activity') return;
     const { type, data } = input.envelope;
     switch (type) {
@@ -71,7 +71,7 @@ export class Desk implements Room {
       case Finished.type:
         return this.#finish(data as Finish, context, out);
       case Heartbeat.type:
-        return this.#beat(data as Beat, context.now);
+        return this.#onHeartbeat(data as HeartbeatData, context.now);
       case Retry.type:
         return this.#retry((data as { task: string }).task, context, out);
     }
@@ -88,8 +88,8 @@ export class Desk implements Room {
 
   /** Leases the task to the next pool with a free agent, or schedules another try. */
   #lease(task: TaskRecord, { now }: Context, out: Effects): void {
-    const crew = this.#crew(now);
-    if (crew === null) return this.#put({ ...task, state: 'ready', until: now + NOBODY_FREE }, out);
+    const crew = this.#pickWorkerPool(now);
+    if (crew === null) return this.#put({ ...task, state: 'ready', until: now + NO_CAPACITY_RETRY_MS }, out);
     this.#free[crew]! -= 1;
     const until = now + this.#shape.lease;
     const fence = task.fence + 1;
@@ -103,18 +103,18 @@ export class Desk implements Room {
     });
   }
 
-  #crew(now: Millis): number | null {
+  #pickWorkerPool(now: Millis): number | null {
     const { hosts, beatEvery } = this.#shape;
     for (let step = 0; step < hosts.length; step++) {
       const crew = (this.#next + step) % hosts.length;
-      if (this.#free[crew]! <= 0 || now - this.#heardAt[crew]! > 3 * beatEvery) continue;
+      if (this.#free[crew]! <= 0 || now - this.#lastHeartbeatAt[crew]! > 3 * beatEvery) continue;
       this.#next = (crew + 1) % hosts.length;
       return crew;
     }
     return null;
   }
 
-  #due(id: string, context: Context, out: Effects): void {
+  #onTimer(id: string, context: Context, out: Effects): void {
     const task = this.#tasks.get(id);
     assert(task, `the timer ${id} has no task`);
     if (task.state === 'ready') return this.#lease(task, context, out);
@@ -129,7 +129,7 @@ export class Desk implements Room {
       else if (status === 'denied') this.#put({ ...task, state: 'dead', reason: 'denied' }, out);
       else this.#failed(task, 'its activity failed', context, out);
     }
-    out.send({ contract: Heard, data: { task: id, fence }, audience: this.#shape.hosts[crew]!, subject: id, ttl: 5000 });
+    out.send({ contract: ResultAcknowledged, data: { task: id, fence }, audience: this.#shape.hosts[crew]!, subject: id, ttl: 5000 });
   }
 
   /** Sends the payment in the commit that finishes the task. Only the message's idempotency key prevents a double payment. */
@@ -153,9 +153,9 @@ export class Desk implements Room {
     this.#lease({ ...task, state: 'ready', failures: 0, reason: '' }, context, out);
   }
 
-  #beat({ host, free }: Beat, now: Millis): void {
+  #onHeartbeat({ host, free }: HeartbeatData, now: Millis): void {
     this.#free[host] = free;
-    this.#heardAt[host] = now;
+    this.#lastHeartbeatAt[host] = now;
   }
 
   #put(task: TaskRecord, out: Effects): void {

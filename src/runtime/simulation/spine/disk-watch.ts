@@ -20,17 +20,17 @@ export class DiskWatch {
 
   /** Checks the records of a newly opened store. Returns the discrepancy, or null. Those records become the new baseline. */
   opened(served: readonly StoredWrite[]): string | null {
-    const unheard = this.#issued;
+    const unacknowledged = this.#issued;
     this.#issued = [];
-    let differs = this.#differs(served);
-    while (differs !== null && unheard.length > 0) {
-      this.#apply(unheard.shift()!);
-      differs = this.#differs(served);
+    let difference = this.#findDifference(served);
+    while (difference !== null && unacknowledged.length > 0) {
+      this.#apply(unacknowledged.shift()!);
+      difference = this.#findDifference(served);
     }
-    if (differs === null) return null;
+    if (difference === null) return null;
     this.#records = new Records();
     for (const { room, table, key, value } of served) this.#records.table(room, table).set(key, value);
-    return differs;
+    return difference;
   }
 
   #apply({ writes }: Commit): void {
@@ -41,7 +41,7 @@ export class DiskWatch {
     }
   }
 
-  #differs(served: readonly StoredWrite[]): string | null {
+  #findDifference(served: readonly StoredWrite[]): string | null {
     for (const record of served) {
       const known = this.#records.table(record.room, record.table).get(record.key);
       if (known !== record.value)

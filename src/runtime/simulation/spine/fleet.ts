@@ -7,10 +7,10 @@
  *   boards ◀─gossip─▶ boards          counters ─ordered stream─▶ counters of the next host
  */
 import type { Millis, Random } from '../../../core/kernel/index.ts';
-import type { Gate, LedgerEntry, Outcome, RecordWrite, Room } from '../../../core/ports/index.ts';
-import { checking, type Crypto } from '../../../core/protocol/index.ts';
+import type { Gate, LedgerEntry, Outcome, RecordWrite, Actor } from '../../../core/ports/index.ts';
+import { validatorLibrary, type Crypto } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/index.ts';
-import type { ActivityScene, ActivityStep, SimActivity } from '../activities.ts';
+import type { SimActivityContext, ActivityStep, SimActivity } from '../activities.ts';
 import { Oscillator } from '../clock.ts';
 import { codecWire } from '../codec-wire.ts';
 import { simCrypto } from '../crypto.ts';
@@ -18,28 +18,28 @@ import { SimHost, type SimPorts } from '../host.ts';
 import { SimNetwork } from '../network.ts';
 import { SimDisk } from '../store.ts';
 import { type Scenario, simulate, type Simulation, type SimulationResult } from '../simulation.ts';
-import { Authority } from './authority.ts';
+import { FleetAuthority } from './authority.ts';
 import { Board } from './board.ts';
 import { FLEET_CONTRACTS } from './contracts.ts';
 import { Callers } from './callers.ts';
 import { Counters, type CountersView } from './counters.ts';
-import { APPLY, type ApplyPayload, type ApplyResult, Crew } from './crew.ts';
-import { Desk, type FleetShape, type TaskRecord } from './desk.ts';
+import { APPLY, type ApplyPayload, type ApplyResult, WorkerPool } from './crew.ts';
+import { Dispatcher, type FleetShape, type TaskRecord } from './desk.ts';
 import type { FleetOptions, Incident } from './options.ts';
 import { Payments } from './payments.ts';
 import { DiskWatch } from './disk-watch.ts';
 import { LedgerWatch } from './log.ts';
-import { type HostWatch, type Report, type Risky, watchPorts, watchRoom } from './watch.ts';
+import { type HostWatch, type ReportViolation, type EffectObserver, watchPorts, watchActor } from './watch.ts';
 
 /** Hooks through which a test injects a bug, to prove that a checker finds it. They are never set otherwise. */
-export interface FleetPlant {
+export interface FleetBugInjection {
   /** Wraps an actor inside its checker, to simulate a bug in the actor. */
-  room?(room: Room, host: number): Room;
+  room?(actor: Actor, host: number): Actor;
   /** Wraps an actor outside its checker, to simulate a bug in the host. */
-  around?(room: Room, host: number): Room;
+  around?(actor: Actor, host: number): Actor;
   tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
   gate?(gate: Gate): Gate;
-  admits?(admits: Admits): Admits;
+  admits?(admits: FenceCheck): FenceCheck;
   /** The worst crash that the disks really survive, when that is less than the fleet expects. */
   readonly survives?: 'process-kill';
   /** Creates a faulty disk for each host. */
@@ -49,12 +49,12 @@ export interface FleetPlant {
 }
 
 /** The external resource's fencing check. It rejects a token older than the newest that it has seen for the task. */
-export type Admits = (task: string, fence: number) => boolean;
+export type FenceCheck = (task: string, fence: number) => boolean;
 
 /** Longer than leases, retries and the slowest recovery of a lost stream entry. */
 const QUIET: Millis = 120_000;
 const AFTERGLOW: Millis = 3000;
-const LOOK_EVERY: Millis = 500;
+const SETTLE_CHECK_MS: Millis = 500;
 const OPERATOR_EVERY: Millis = 3000;
 const RETRIES_MAX = 3;
 const REALM = 'fleet';
@@ -62,20 +62,20 @@ const IDEMPOTENCY_KEYS_MIN = 1024; // enough for a small fleet; a host reallocat
 
 export function runFleet(
   options: FleetOptions,
-  plant: FleetPlant = {},
+  injection: FleetBugInjection = {},
   more: { trace?: boolean; crypto?: Crypto } = {},
 ): SimulationResult {
-  checking(); // fail now if the schema library is missing, or its errors would look like injected faults
+  validatorLibrary(); // fail now if the schema library is missing, or its errors would look like injected faults
   const { seed, storm, faults } = options;
   return simulate(
     { seed, storm, faults, quiet: QUIET, afterglow: AFTERGLOW, eventsMax: 4_000_000, trace: more.trace === true },
-    (simulation) => new FleetWorld(simulation, options, plant, more.crypto),
+    (simulation) => new FleetWorld(simulation, options, injection, more.crypto),
   );
 }
 
-interface Rooms {
-  readonly desk: Desk;
-  readonly crew: Crew;
+interface Actors {
+  readonly desk: Dispatcher;
+  readonly crew: WorkerPool;
   readonly board: Board;
   readonly counters: Counters;
 }
@@ -88,24 +88,24 @@ export class FleetWorld implements Scenario {
   readonly #addresses: readonly string[];
   readonly #network: SimNetwork;
   readonly #oscillators: readonly Oscillator[];
-  readonly #rooms: Rooms[] = [];
+  readonly #actors: Actors[] = [];
   readonly #watches: readonly HostWatch[];
-  readonly #plant: FleetPlant;
-  readonly #admits: Admits;
+  readonly #plant: FleetBugInjection;
+  readonly #admits: FenceCheck;
   /** The fencing token under which each task last changed the resource. */
   readonly #changed = new Map<string, number>();
   readonly #tasks = new Map<string, TaskRecord>();
   readonly #retries = new Map<string, number>();
   readonly #open = new Set<string>();
-  readonly #authority: Authority;
+  readonly #authority: FleetAuthority;
   readonly #payments: Payments;
-  readonly #report: Report = (checker, detail) => this.simulation.violation(checker, detail);
+  readonly #report: ReportViolation = (checker, detail) => this.simulation.violation(checker, detail);
   #settled = false;
 
-  constructor(simulation: Simulation, options: FleetOptions, plant: FleetPlant = {}, crypto: Crypto = simCrypto) {
+  constructor(simulation: Simulation, options: FleetOptions, injection: FleetBugInjection = {}, crypto: Crypto = simCrypto) {
     this.simulation = simulation;
     this.#options = options;
-    this.#plant = plant;
+    this.#plant = injection;
     const { timeline } = simulation;
     const names = Array.from({ length: options.hosts }, (_, n) => n.toString(16).padStart(12, '0'));
     this.#addresses = names.map((name) => `host:${REALM}/${name}`);
@@ -122,16 +122,16 @@ export class FleetWorld implements Scenario {
       ledger: options.codec ? new LedgerWatch(crypto, REALM, name) : null,
     }));
     const fences = new Map<string, Fence>();
-    const admits: Admits = (task, fence) => {
+    const admits: FenceCheck = (task, fence) => {
       const known = fences.get(task) ?? new Fence();
       fences.set(task, known);
       return known.admit(fence);
     };
-    this.#admits = plant.admits?.(admits) ?? admits;
+    this.#admits = injection.admits?.(admits) ?? admits;
     this.#oscillators = options.clocks.map(({ offset, ppm }) => new Oscillator(timeline, offset, ppm));
     this.callers = new Callers(simulation, options, this.#network, this.#addresses, this.#report);
-    const table = new Map<string, SimActivity>([[APPLY, { orphan: true, run: (payload, scene) => this.#work(payload, scene) }]]);
-    this.#authority = new Authority(simulation, options, names, this.#report);
+    const table = new Map<string, SimActivity>([[APPLY, { orphan: true, run: (payload, context) => this.#work(payload, context) }]]);
+    this.#authority = new FleetAuthority(simulation, options, names, this.#report);
     const { gate, halts } = this.#authority;
     this.#payments = new Payments(names.length);
     this.hosts = names.map(
@@ -140,12 +140,12 @@ export class FleetWorld implements Scenario {
           simulation,
           realm: REALM,
           host,
-          rooms: this.#roomsOf(me, plant),
+          rooms: this.#actorFactories(me, injection),
           table,
-          gate: plant.gate?.(gate) ?? gate,
+          gate: injection.gate?.(gate) ?? gate,
           halt: halts[me]!,
-          survives: plant.survives ?? 'os-crash',
-          disk: plant.disk?.() ?? new SimDisk(plant.survives !== undefined),
+          survives: injection.survives ?? 'os-crash',
+          disk: injection.disk?.() ?? new SimDisk(injection.survives !== undefined),
           idempotencyKeysMax: Math.max(IDEMPOTENCY_KEYS_MIN, 8 * (options.tasks + options.adds)),
           oscillator: this.#oscillators[me]!,
           bus: this.#network.port(this.#addresses[me]!),
@@ -156,16 +156,16 @@ export class FleetWorld implements Scenario {
           onRefused: (envelope) => this.callers.onRefused(envelope),
           onAcknowledged: (envelope) => this.callers.onAcknowledged(envelope),
           tamper: (ports) => {
-            const watched = watchPorts(ports, this.hosts[me]!.store, this.#watches[me]!, this.#risky(me), this.#report);
-            return plant.tamper?.(watched, simulation) ?? watched;
+            const watched = watchPorts(ports, this.hosts[me]!.store, this.#watches[me]!, this.#effectChecker(me), this.#report);
+            return injection.tamper?.(watched, simulation) ?? watched;
           },
         }),
     );
     for (const host of this.hosts) host.start();
     for (const [index, incident] of options.incidents.entries())
-      if (incident.at >= 0) timeline.at(incident.at, () => this.#bringAbout(incident, index));
-    timeline.after(OPERATOR_EVERY, () => this.#operator());
-    timeline.after(LOOK_EVERY, () => this.#look());
+      if (incident.at >= 0) timeline.at(incident.at, () => this.#injectIncident(incident, index));
+    timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
+    timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
 
   calm(): void {
@@ -185,9 +185,9 @@ export class FleetWorld implements Scenario {
       const known = this.#tasks.get(task);
       if (acknowledged.has(task) && this.#onDisk(task) === null)
         this.#report('acknowledged', `${task} is not stored on any host`);
-      else if (acknowledged.has(task) && !this.#over(known)) this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
+      else if (acknowledged.has(task) && !this.#isFinished(known)) this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
     }
-    const views = this.#rooms.map(({ counters }) => counters.query());
+    const views = this.#actors.map(({ counters }) => counters.query());
     for (const [key, times] of added) {
       const tally = views[0]!.tallies.get(key) ?? 0;
       if (tally !== times) this.#report('twice', `${key} was counted ${tally} times, not ${times}`);
@@ -200,61 +200,61 @@ export class FleetWorld implements Scenario {
     }
     const boards = this.#boards();
     if (new Set(boards).size > 1) this.#report('converged', `the boards differ: ${boards.join(' | ')}`);
-    this.#judgeLedgers();
-    this.callers.end(new Map(this.#rooms[0]!.board.query().map(({ key, value }) => [key, value])));
+    this.#checkLedgers();
+    this.callers.end(new Map(this.#actors[0]!.board.query().map(({ key, value }) => [key, value])));
   }
 
   #signLedgers(): void {
     for (const [n, { ledger }] of this.#watches.entries()) ledger?.sign(this.hosts[n]!.store.entries());
   }
 
-  #judgeLedgers(): void {
+  #checkLedgers(): void {
     this.#signLedgers();
     for (const [n, { ledger }] of this.#watches.entries()) {
       if (ledger === null) continue;
       const entries = this.hosts[n]!.store.entries();
-      const wrong = ledger.judge(this.#plant.ledger?.(entries) ?? entries);
-      if (wrong !== null) this.#report('ledger', `host ${n}: ${wrong}`);
+      const problem = ledger.verify(this.#plant.ledger?.(entries) ?? entries);
+      if (problem !== null) this.#report('ledger', `host ${n}: ${problem}`);
     }
   }
 
   /** Returns the total heartbeats of all agents since their hosts last started. */
   beats(): number {
-    return this.#rooms.reduce((sum, { crew }) => sum + crew.query(), 0);
+    return this.#actors.reduce((sum, { crew }) => sum + crew.query(), 0);
   }
 
   counters(): readonly CountersView[] {
-    return this.#rooms.map(({ counters }) => counters.query());
+    return this.#actors.map(({ counters }) => counters.query());
   }
 
-  #roomsOf(me: number, plant: FleetPlant): readonly (() => Room)[] {
+  #actorFactories(me: number, injection: FleetBugInjection): readonly (() => Actor)[] {
     const { hosts, agents, lease, beatEvery, entries } = this.#options;
     const shape: FleetShape = { hosts: this.#addresses, me, lease, beatEvery };
     const rows = Math.floor(agents / hosts) + (me < agents % hosts ? 1 : 0);
-    const make = (): Rooms => ({
-      desk: new Desk(shape),
-      crew: new Crew(shape, rows),
+    const make = (): Actors => ({
+      desk: new Dispatcher(shape),
+      crew: new WorkerPool(shape, rows),
       board: new Board(shape),
       counters: new Counters(shape, entries),
     });
-    this.#rooms[me] = make();
-    const watched = (room: Room): Room => {
-      const inner = watchRoom(plant.room?.(room, me) ?? room, () => this.#oscillators[me]!.now(), this.#risky(me), this.#report);
-      return plant.around?.(inner, me) ?? inner;
+    this.#actors[me] = make();
+    const watched = (actor: Actor): Actor => {
+      const inner = watchActor(injection.room?.(actor, me) ?? actor, () => this.#oscillators[me]!.now(), this.#effectChecker(me), this.#report);
+      return injection.around?.(inner, me) ?? inner;
     };
     // A host recreates all its actors on each load, in this order.
     return [
       () => {
-        this.#rooms[me] = make();
-        return watched(this.#rooms[me].desk);
+        this.#actors[me] = make();
+        return watched(this.#actors[me].desk);
       },
-      () => watched(this.#rooms[me]!.crew),
-      () => watched(this.#rooms[me]!.board),
-      () => watched(this.#rooms[me]!.counters),
+      () => watched(this.#actors[me]!.crew),
+      () => watched(this.#actors[me]!.board),
+      () => watched(this.#actors[me]!.counters),
     ];
   }
 
-  *#work({ task, cell, fence }: ApplyPayload, { random }: ActivityScene): Generator<ActivityStep, Outcome<ApplyResult>, void> {
+  *#work({ task, cell, fence }: ApplyPayload, { random }: SimActivityContext): Generator<ActivityStep, Outcome<ApplyResult>, void> {
     yield { at: 'begun', wait: 20 + random.below(this.#options.workMax) };
     const done = this.#change(task, cell, fence);
     yield { at: 'applied', wait: 1 + random.below(50) };
@@ -271,8 +271,8 @@ export class FleetWorld implements Scenario {
     return true;
   }
 
-  #risky(host: number): Risky {
-    return (what, deed) => this.#authority.began(host, what, deed, this.#watches[host]!.halts);
+  #effectChecker(host: number): EffectObserver {
+    return (what, input) => this.#authority.checkEffect(host, what, input, this.#watches[host]!.halts);
   }
 
   #onCommitted(writes: readonly RecordWrite[]): void {
@@ -280,12 +280,12 @@ export class FleetWorld implements Scenario {
       if (room !== 'desk' || table !== 'task' || value === null) continue;
       const task = JSON.parse(value) as TaskRecord;
       this.#tasks.set(task.task, task);
-      if (this.#over(task)) this.#open.delete(task.task);
+      if (this.#isFinished(task)) this.#open.delete(task.task);
       else this.#open.add(task.task);
     }
   }
 
-  #over(task: TaskRecord | undefined): boolean {
+  #isFinished(task: TaskRecord | undefined): boolean {
     if (task?.state === 'done') return true;
     // A task that is still denied after all retries counts as finished.
     return task?.state === 'dead' && (this.#retries.get(task.task) ?? 0) >= RETRIES_MAX && task.reason === 'denied';
@@ -300,7 +300,7 @@ export class FleetWorld implements Scenario {
   }
 
   /** Plays the operator, who retries dead letters: denied ones a few times, and all others until they succeed. */
-  #operator(): void {
+  #retryDeadLetters(): void {
     for (const { task, state, reason } of this.#tasks.values()) {
       if (state !== 'dead') continue;
       const retries = this.#retries.get(task) ?? 0;
@@ -309,25 +309,25 @@ export class FleetWorld implements Scenario {
       this.callers.retry(task);
     }
     this.#payments.retry((host, key) => this.callers.retryLetter(host, key));
-    this.simulation.timeline.after(OPERATOR_EVERY, () => this.#operator());
+    this.simulation.timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
   }
 
-  #look(): void {
+  #checkSettled(): void {
     const { entries } = this.#options;
-    const count = this.#rooms.length;
+    const count = this.#actors.length;
     this.#settled =
       this.callers.done &&
       this.hosts.every(({ alive }) => alive) &&
-      [...this.#open].every((task) => this.#over(this.#tasks.get(task))) &&
+      [...this.#open].every((task) => this.#isFinished(this.#tasks.get(task))) &&
       this.#tasks.size === this.callers.submitted.size &&
-      [...this.#tasks.values()].every(({ task, state }) => state !== 'done' || this.#payments.over(task)) &&
-      this.#rooms.every(({ counters }, n) => counters.query().taken.get((n + count - 1) % count) === entries) &&
+      [...this.#tasks.values()].every(({ task, state }) => state !== 'done' || this.#payments.isSettled(task)) &&
+      this.#actors.every(({ counters }, n) => counters.query().taken.get((n + count - 1) % count) === entries) &&
       new Set(this.#boards()).size === 1;
-    if (!this.#settled) this.simulation.timeline.after(LOOK_EVERY, () => this.#look());
+    if (!this.#settled) this.simulation.timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
   }
 
   #boards(): readonly string[] {
-    return this.#rooms.map(({ board }) =>
+    return this.#actors.map(({ board }) =>
       board
         .query()
         .map(({ key, round, by, value }) => `${key} ${round}.${by}=${value}`)
@@ -335,7 +335,7 @@ export class FleetWorld implements Scenario {
     );
   }
 
-  #bringAbout(incident: Incident, index: number): void {
+  #injectIncident(incident: Incident, index: number): void {
     const { faults } = this.simulation;
     this.simulation.record('incident', incident.kind, index);
     if (faults !== this.simulation.stormFaults) return;
@@ -343,7 +343,7 @@ export class FleetWorld implements Scenario {
       case 'partition':
         return this.#partition(incident.hosts, incident.oneWay, incident.lasts);
       case 'clog':
-        return this.#swizzle(incident.links, incident.lasts, this.simulation.random.stream(`incident ${index}`));
+        return this.#clogLinks(incident.links, incident.lasts, this.simulation.random.stream(`incident ${index}`));
       case 'crash':
         return this.hosts[incident.host]!.crash(incident.power ? 'os-crash' : 'process-kill');
       case 'halt':
@@ -365,7 +365,7 @@ export class FleetWorld implements Scenario {
       }
     }
     for (const [from, to] of links) this.#network.cut(from, to);
-    for (const host of inside) this.#authority.halts[host]!.cut();
+    for (const host of inside) this.#authority.halts[host]!.partition();
     const healings = this.#network.healings;
     this.simulation.timeline.after(lasts, () => {
       for (const host of inside) this.#authority.halts[host]!.heal();
@@ -374,7 +374,7 @@ export class FleetWorld implements Scenario {
   }
 
   /** Clogs the links one after another and releases them in a different order. */
-  #swizzle(links: readonly (readonly [number, number])[], lasts: Millis, random: Random): void {
+  #clogLinks(links: readonly (readonly [number, number])[], lasts: Millis, random: Random): void {
     for (const [from, to] of links) {
       const [begins, ends] = [random.below(lasts), lasts + random.below(lasts)];
       this.simulation.timeline.after(begins, () => {

@@ -2,7 +2,7 @@
 export { Board } from './board.ts';
 export { type Cell, Cells, CellSet, type CellWrite, type Progress, SetCell, Step } from './contracts.ts';
 export { Counters, type CountersView } from './counters.ts';
-export { type Admits, type FleetPlant, FleetWorld, runFleet } from './fleet.ts';
+export { type FenceCheck, type FleetBugInjection, FleetWorld, runFleet } from './fleet.ts';
 export {
   AGENTS_MAX,
   drawFleet,
@@ -14,4 +14,4 @@ export {
   type Incident,
 } from './options.ts';
 export { type Checker, CHECKERS } from './watch.ts';
-export { commandOf, shrinkFleet, type Shrunk } from './shrink.ts';
+export { reproductionCommand, shrinkFleet, type Shrunk } from './shrink.ts';

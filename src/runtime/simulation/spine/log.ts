@@ -11,7 +11,7 @@ import {
   type Crypto,
   decodeLedgerHeader,
   type KeyPair,
-  ledgerLeafOfHash,
+  ledgerLeafFromHash,
   ledgerNodes,
   openNote,
   signNote,
@@ -52,7 +52,7 @@ export class LedgerWatch {
   }
 
   /** Returns the first problem with the ledger, or null. */
-  judge(entries: readonly LedgerEntry[]): string | null {
+  verify(entries: readonly LedgerEntry[]): string | null {
     const signed: Checkpoint[] = [];
     for (const note of this.#notes) {
       const keys = [{ name: this.#origin, publicKey: this.#keys.publicKey }];
@@ -60,10 +60,10 @@ export class LedgerWatch {
       if (!opened.ok) return opened.detail;
       signed.push(opened.checkpoint);
     }
-    return this.#entries(entries, signed) ?? proofs(entries, signed);
+    return this.#checkEntries(entries, signed) ?? checkProofs(entries, signed);
   }
 
-  #entries(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
+  #checkEntries(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
     const missing = new Set(this.#began);
     const range = new MerkleRange(sha256);
     const due = [...signed];
@@ -72,8 +72,8 @@ export class LedgerWatch {
         if (!equalBytes(due[0].root, range.root())) return `entry ${index}: the log before it is not the one that was signed`;
       const entry = entries[index];
       if (entry === undefined) break;
-      const wrong = this.#wrong(entry, index) ?? wrongNodes(entry, range);
-      if (wrong !== null) return `entry ${index}: ${wrong}`;
+      const defect = this.#findEntryDefect(entry, index) ?? checkNodes(entry, range);
+      if (defect !== null) return `entry ${index}: ${defect}`;
       if (entry.body === null || decodeLedgerHeader(entry.header)?.kind !== 'activity.intent') continue;
       const { key, fence } = JSON.parse(fromUtf8(entry.body)) as { key: string; fence: number };
       missing.delete(`${key} ${fence}`);
@@ -83,25 +83,25 @@ export class LedgerWatch {
     return first === undefined ? null : `${first} started without a ledger entry`;
   }
 
-  #wrong({ header, bodyHash, body, leaf }: LedgerEntry, index: number): string | null {
+  #findEntryDefect({ header, bodyHash, body, leaf }: LedgerEntry, index: number): string | null {
     const read = decodeLedgerHeader(header);
     if (read === null) return 'its header cannot be read';
     if (read.index !== index) return `it was written as entry ${read.index}`;
     if (read.host !== this.#host || !equalBytes(read.realmHash, this.#realmHash)) return 'it belongs to another host';
     if (body !== null && (body.length !== read.bodyLength || !equalBytes(sha256(body), bodyHash)))
       return 'its body is not the one that was written';
-    return equalBytes(ledgerLeafOfHash(header, bodyHash, sha256), leaf) ? null : 'its header, body and leaf do not match';
+    return equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf) ? null : 'its header, body and leaf do not match';
   }
 }
 
-function wrongNodes({ leaf, nodes }: LedgerEntry, range: MerkleRange): string | null {
+function checkNodes({ leaf, nodes }: LedgerEntry, range: MerkleRange): string | null {
   return equalBytes(concat(...range.append(leaf)), nodes) ? null : 'its inner nodes are not those of its leaves';
 }
 
 /**
  * Checks the proofs an auditor would ask for: that each checkpoint extends the previous one, and that the last includes an entry.
  */
-function proofs(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
+function checkProofs(entries: readonly LedgerEntry[], signed: readonly Checkpoint[]): string | null {
   const read = ledgerNodes((index) => entries[index]!);
   for (const [n, { size, root }] of signed.entries()) {
     const before = signed[n - 1];

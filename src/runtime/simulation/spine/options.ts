@@ -73,7 +73,7 @@ export function drawFleet(request: FleetRequest): FleetOptions {
   const storm = request.storm ?? STORM;
   const without = request.without ?? [];
   const work = random.stream('work');
-  const oneOf = <T>(from: Random, ...choices: readonly T[]): T => choices[from.below(choices.length)]!;
+  const pickFrom = <T>(from: Random, ...choices: readonly T[]): T => choices[from.below(choices.length)]!;
   // Scale the workload with the fault phase and the fleet size, so that shrinking either gives a smaller run.
   const scale = (storm / STORM) * Math.min(1, agents / 300);
   const count = (least: number, most: number): number => Math.max(1, Math.round((least + work.below(most - least + 1)) * scale));
@@ -91,10 +91,10 @@ export function drawFleet(request: FleetRequest): FleetOptions {
     operations: count(4, 12),
     writes: count(3, 10),
     entries: count(4, 12),
-    lease: oneOf(work, 2000, 3000, 6000),
-    beatEvery: oneOf(work, 3000, 5000, 5000),
-    workMax: oneOf(work, 300, 1500, 1500, 5000),
-    riskyShare: oneOf(work, 0, 0.1, 0.5),
+    lease: pickFrom(work, 2000, 3000, 6000),
+    beatEvery: pickFrom(work, 3000, 5000, 5000),
+    workMax: pickFrom(work, 300, 1500, 1500, 5000),
+    riskyShare: pickFrom(work, 0, 0.1, 0.5),
     denied: [denyFrom, denyFrom + work.below(storm * 2)],
     clocks: drawClocks(random.stream('clocks'), hosts, without),
     faults: drawRates(random.stream('rates'), without),
@@ -113,20 +113,20 @@ function drawClocks(random: Random, hosts: number, without: readonly FaultClass[
 }
 
 function drawRates(random: Random, without: readonly FaultClass[]): Faults {
-  const upTo = (...choices: readonly number[]): number => choices[random.below(choices.length)]!;
-  const share = (): number => upTo(0, 0, 0.001, 0.01, 0.03, 0.1);
+  const pickOne = (...choices: readonly number[]): number => choices[random.below(choices.length)]!;
+  const drawRate = (): number => pickOne(0, 0, 0.001, 0.01, 0.03, 0.1);
   const drawn: Readonly<Record<string, Partial<Faults>>> = {
-    crash: { crash: upTo(0, 0, 0.0001, 0.0003, 0.001, 0.003), crashesMax: upTo(3, 10, 30) },
-    disk: { commitFailed: upTo(0, 0, 0.001, 0.003), torn: upTo(0, 0.5, 1), flip: upTo(0, 0, 0.1, 0.5) },
-    network: { drop: share(), duplicate: share(), reorder: share(), damage: share() / 3 },
-    activity: { activityFailed: share(), orphanStep: upTo(0, 0.5, 0.9), orphansOutliveRestart: random.chance(0.3) },
+    crash: { crash: pickOne(0, 0, 0.0001, 0.0003, 0.001, 0.003), crashesMax: pickOne(3, 10, 30) },
+    disk: { commitFailed: pickOne(0, 0, 0.001, 0.003), torn: pickOne(0, 0.5, 1), flip: pickOne(0, 0, 0.1, 0.5) },
+    network: { drop: drawRate(), duplicate: drawRate(), reorder: drawRate(), damage: drawRate() / 3 },
+    activity: { activityFailed: drawRate(), orphanStep: pickOne(0, 0.5, 0.9), orphansOutliveRestart: random.chance(0.3) },
     delay: {
-      commitDelayMax: upTo(1, 5, 20, 100),
-      messageDelayMax: upTo(1, 5, 50, 300),
-      resultDelayMax: upTo(1, 20, 1000),
-      restartDelayMax: upTo(100, 1000, 5000),
-      wakeDelayMax: upTo(0, 5, 50),
-      turnDelayMax: upTo(0, 0, 1, 10),
+      commitDelayMax: pickOne(1, 5, 20, 100),
+      messageDelayMax: pickOne(1, 5, 50, 300),
+      resultDelayMax: pickOne(1, 20, 1000),
+      restartDelayMax: pickOne(100, 1000, 5000),
+      wakeDelayMax: pickOne(0, 5, 50),
+      turnDelayMax: pickOne(0, 0, 1, 10),
     },
   };
   const faults = { ...NO_FAULTS };
@@ -135,8 +135,8 @@ function drawRates(random: Random, without: readonly FaultClass[]): Faults {
 }
 
 function drawIncidents(random: Random, hosts: number, storm: Millis): readonly Incident[] {
-  const many = [0, 3, 8, 20][random.below(4)]!;
-  return Array.from({ length: many }, (): Incident => {
+  const count = [0, 3, 8, 20][random.below(4)]!;
+  return Array.from({ length: count }, (): Incident => {
     const at = random.below(storm);
     const host = random.below(hosts);
     const lasts = 100 + random.below(5000);

@@ -27,31 +27,31 @@ export class Payments {
     if (loaded) this.#letters[host]!.clear();
     for (const { room, table, key, value } of writes) {
       if (room === 'counters' && table === 'paid') this.#paid.add(key);
-      if (room !== own.HOST_ROOM || table !== own.DEAD_TABLE) continue;
+      if (room !== own.HOST_ACTOR || table !== own.DEAD_TABLE) continue;
       if (value === null) this.#letters[host]!.delete(key);
-      else this.#lay(host, JSON.parse(value) as own.DeadLetter);
+      else this.#addDeadLetter(host, JSON.parse(value) as own.DeadLetter);
     }
   }
 
   /** Whether the task's payment was made, or was denied and has no retries left. */
-  over(task: string): boolean {
+  isSettled(task: string): boolean {
     return (
       this.#paid.has(task) ||
       this.#letters.some((letters) => [...letters.values()].some((one) => one.task === task && this.#givenUp(one)))
     );
   }
 
-  retry(again: (host: number, key: string) => void): void {
+  retry(resend: (host: number, key: string) => void): void {
     for (const [host, letters] of this.#letters.entries()) {
       for (const [key, letter] of letters) {
         if (this.#paid.has(letter.task) || this.#givenUp(letter)) continue;
         this.#retries.set(letter.task, (this.#retries.get(letter.task) ?? 0) + 1);
-        again(host, key);
+        resend(host, key);
       }
     }
   }
 
-  #lay(host: number, { key, type, bytes, reason }: own.DeadLetter): void {
+  #addDeadLetter(host: number, { key, type, bytes, reason }: own.DeadLetter): void {
     if (type !== Pay.type || bytes === null) return;
     const { task } = (JSON.parse(bytes) as { readonly data: Payment }).data;
     this.#letters[host]!.set(key, { task, denied: reason === 'denied' });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { runFleet } from './fleet.ts';
 import { drawFleet, FAULT_CLASSES, type FleetRequest } from './options.ts';
-import { commandOf, shrinkFleet } from './shrink.ts';
+import { reproductionCommand, shrinkFleet } from './shrink.ts';
 
 it('a failure that takes 3 s of storm, 20 agents, a lossy network and one cut is made as small as that', () => {
   const seed = String(
@@ -20,7 +20,7 @@ it('a failure that takes 3 s of storm, 20 agents, a lossy network and one cut is
   expect(result.violations).toHaveLength(1);
   expect(request).toMatchObject({ storm: 4500, agents: 37, only: [cut] });
   expect(FAULT_CLASSES.filter((each) => !request.without!.includes(each))).toEqual(['network', 'partition']);
-  expect(commandOf(request)).toBe(
+  expect(reproductionCommand(request)).toBe(
     `skein simulate --seed ${seed} --agents 37 --storm 4500 --without ${request.without!.join(',')} --only ${cut}`,
   );
 });

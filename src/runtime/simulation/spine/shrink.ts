@@ -24,7 +24,7 @@ export function shrinkFleet(
   let best = { request, result: failed };
   let runs = 0;
   /** Runs the smaller request, and keeps it if it fails in the same way. */
-  const tries = (smaller: FleetRequest): boolean => {
+  const trySmaller = (smaller: FleetRequest): boolean => {
     if (runs >= RUNS_MAX) return false;
     runs += 1;
     const result = run(smaller);
@@ -32,39 +32,39 @@ export function shrinkFleet(
     best = { request: smaller, result };
     return true;
   };
-  const present = (): ReturnType<typeof drawFleet> => drawFleet(best.request);
+  const currentOptions = (): ReturnType<typeof drawFleet> => drawFleet(best.request);
 
-  for (let storm = present().storm; storm > STORM_MIN;) {
+  for (let storm = currentOptions().storm; storm > STORM_MIN;) {
     storm = Math.floor(storm / 2);
-    if (!tries({ ...best.request, storm })) break;
+    if (!trySmaller({ ...best.request, storm })) break;
   }
-  for (const left of FAULT_CLASSES) {
-    const { without } = present();
-    if (!without.includes(left)) tries({ ...best.request, without: [...without, left] });
+  for (const faultClass of FAULT_CLASSES) {
+    const { without } = currentOptions();
+    if (!without.includes(faultClass)) trySmaller({ ...best.request, without: [...without, faultClass] });
   }
-  for (let agents = present().agents; agents > 1;) {
+  for (let agents = currentOptions().agents; agents > 1;) {
     agents = Math.floor(agents / 2);
-    if (!tries({ ...best.request, agents })) break;
+    if (!trySmaller({ ...best.request, agents })) break;
   }
-  const happened = present().incidents.flatMap(({ at }, index) => (at >= 0 ? [index] : []));
-  if (happened.length > 0 && !tries({ ...best.request, only: [] })) {
+  const happened = currentOptions().incidents.flatMap(({ at }, index) => (at >= 0 ? [index] : []));
+  if (happened.length > 0 && !trySmaller({ ...best.request, only: [] })) {
     let only: readonly number[] = happened;
     for (const index of happened) {
       const fewer = only.filter((other) => other !== index);
-      if (tries({ ...best.request, only: fewer })) only = fewer;
+      if (trySmaller({ ...best.request, only: fewer })) only = fewer;
     }
   }
   return { ...best, runs };
 }
 
 /** Returns the command line that reproduces a run. */
-export function commandOf({ seed, hosts, agents, storm, without, only, codec }: FleetRequest): string {
-  const words = ['skein simulate', `--seed ${seed}`];
-  if (hosts !== undefined) words.push(`--hosts ${hosts}`);
-  if (agents !== undefined) words.push(`--agents ${agents}`);
-  if (storm !== undefined) words.push(`--storm ${storm}`);
-  if (without !== undefined && without.length > 0) words.push(`--without ${without.join(',')}`);
-  if (only !== undefined) words.push(`--only ${only.length === 0 ? 'none' : only.join(',')}`);
-  if (codec === true) words.push('--codec');
-  return words.join(' ');
+export function reproductionCommand({ seed, hosts, agents, storm, without, only, codec }: FleetRequest): string {
+  const parts = ['skein simulate', `--seed ${seed}`];
+  if (hosts !== undefined) parts.push(`--hosts ${hosts}`);
+  if (agents !== undefined) parts.push(`--agents ${agents}`);
+  if (storm !== undefined) parts.push(`--storm ${storm}`);
+  if (without !== undefined && without.length > 0) parts.push(`--without ${without.join(',')}`);
+  if (only !== undefined) parts.push(`--only ${only.length === 0 ? 'none' : only.join(',')}`);
+  if (codec === true) parts.push('--codec');
+  return parts.join(' ');
 }

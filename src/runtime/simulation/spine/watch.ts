@@ -2,8 +2,8 @@
  * The reference fleet's online checkers. They observe two boundaries, between an actor and its host and between the host and its
  * ports, and report invariant violations as they happen. They treat the host as a black box.
  */
-import { type Millis, PassingMap } from '../../../core/kernel/index.ts';
-import type { Effects, Halt, HaltRecord, Room, RoomInput } from '../../../core/ports/index.ts';
+import { type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
+import type { Effects, Halt, HaltRecord, Actor, ActorInput } from '../../../core/ports/index.ts';
 import type { SimPorts } from '../host.ts';
 import type { SimStore } from '../store.ts';
 import { APPLY, type ApplyPayload, type ApplyResult, type LeaseRecord } from './crew.ts';
@@ -30,24 +30,24 @@ export const CHECKERS = {
 } as const;
 export type Checker = keyof typeof CHECKERS;
 
-export type Report = (checker: Checker, detail: string) => void;
+export type ReportViolation = (checker: Checker, detail: string) => void;
 
 /** Called when an effect that is subject to the policy gate and halts takes place. */
-export type Risky = (what: string, deed: { readonly risky: boolean }) => void;
+export type EffectObserver = (what: string, input: { readonly risky: boolean }) => void;
 
 /** Wraps one incarnation of an actor in checks of its timers, results and stream order. `now` is its host's clock. */
-export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: Report): Room {
-  const armed = new PassingMap<string, Millis>();
+export function watchActor(actor: Actor, now: () => Millis, risky: EffectObserver, report: ReportViolation): Actor {
+  const armed = new HighChurnMap<string, Millis>();
   const taken = new Map<string, number>();
   let step: Progress | null = null;
   // A host passes an actor the same `Effects` object each time, so the wrapper is cached.
   let given: Effects | null = null;
   let watched: Effects | null = null;
-  const around = (out: Effects): Effects => {
-    if (out !== given || watched === null) [given, watched] = [out, watching(out)];
+  const cachedWrapper = (out: Effects): Effects => {
+    if (out !== given || watched === null) [given, watched] = [out, wrapEffects(out)];
     return watched;
   };
-  const watching = (out: Effects): Effects => ({
+  const wrapEffects = (out: Effects): Effects => ({
     ...out,
     timer: (key, at) => {
       if (at === null) armed.delete(key);
@@ -65,19 +65,19 @@ export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: R
     },
   });
   return {
-    name: room.name,
-    recordVersion: room.recordVersion,
-    contracts: room.contracts,
-    query: (question) => room.query(question),
+    name: actor.name,
+    recordVersion: actor.recordVersion,
+    contracts: actor.contracts,
+    query: (question) => actor.query(question),
     load: (records, at, out) => {
       const all = [...records];
       for (const { table, key, value } of all) if (table === 'taken') taken.set(key, value as number);
-      room.load(all, at, around(out));
+      actor.load(all, at, cachedWrapper(out));
     },
-    handle: (input: RoomInput, context, out) => {
+    handle: (input: ActorInput, context, out) => {
       if (input.kind === 'timer') {
         const at = armed.get(input.key);
-        if (at === undefined || at > now()) report('timer', `${room.name} ${input.key} at ${now()}, armed for ${at ?? 'never'}`);
+        if (at === undefined || at > now()) report('timer', `${actor.name} ${input.key} at ${now()}, armed for ${at ?? 'never'}`);
         armed.delete(input.key);
       } else if (input.kind === 'activity' && input.outcome.status === 'done') {
         const { fence } = input.outcome.value as ApplyResult;
@@ -88,7 +88,7 @@ export function watchRoom(room: Room, now: () => Millis, risky: Risky, report: R
         risky(`the payment of ${payment.task} was accepted`, payment);
       }
       step = input.kind === 'message' && input.envelope.type === Step.type ? (input.envelope.data as Progress) : null;
-      room.handle(input, context, around(out));
+      actor.handle(input, context, cachedWrapper(out));
     },
   };
 }
@@ -107,8 +107,8 @@ export function watchPorts(
   ports: SimPorts,
   store: SimStore,
   { disk, ledger, halts }: HostWatch,
-  risky: Risky,
-  report: Report,
+  risky: EffectObserver,
+  report: ReportViolation,
 ): SimPorts {
   return {
     ...ports,
@@ -116,8 +116,8 @@ export function watchPorts(
       ...ports.store,
       open: (done) =>
         ports.store.open((error, opened) => {
-          const wrong = opened === null ? null : disk.opened(opened.records);
-          if (wrong !== null) report('disk', wrong);
+          const problem = opened === null ? null : disk.opened(opened.records);
+          if (problem !== null) report('disk', problem);
           done(error, opened);
         }),
       commit: (commit, done) => {
@@ -156,20 +156,20 @@ export function watchPorts(
   };
 }
 
-function watchHalt(halt: Halt, told: Map<string, HaltRecord>): Halt {
-  const hear = (record: HaltRecord): void => {
-    if ((told.get(record.scope)?.epoch ?? 0) < record.epoch) told.set(record.scope, record);
+function watchHalt(halt: Halt, received: Map<string, HaltRecord>): Halt {
+  const remember = (record: HaltRecord): void => {
+    if ((received.get(record.scope)?.epoch ?? 0) < record.epoch) received.set(record.scope, record);
   };
   return {
     ...halt,
     read: (done) =>
       halt.read((error, records) => {
-        for (const record of records) hear(record);
+        for (const record of records) remember(record);
         done(error, records);
       }),
     onRecord: (listener) =>
       halt.onRecord((record) => {
-        hear(record);
+        remember(record);
         listener(record);
       }),
   };

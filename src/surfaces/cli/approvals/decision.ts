@@ -6,7 +6,7 @@ import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
-import { homeWords } from './listing.ts';
+import { locationArguments } from './listing.ts';
 
 /** Records the decision on the selected messages. The command exits with 0 once every decision is durable. */
 export async function decideMessages(
@@ -15,7 +15,7 @@ export async function decideMessages(
   flags: Parsed,
   surface: Surface,
 ): Promise<Reply> {
-  const review = ['skein review', ...homeWords(flags)].join(' ');
+  const review = ['skein review', ...locationArguments(flags)].join(' ');
   const [{ flows, unreadable }, comment] = [waiting, flags.text('message') ?? ''];
   const count = flows.reduce((sum, { records }) => sum + records.length, 0);
   if (count === 0) throw failure('refused', 'no message waits for approval', review, unreadable);

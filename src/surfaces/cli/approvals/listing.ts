@@ -17,7 +17,7 @@ export function reviewTarget({ words }: Parsed): Target {
 }
 
 /** The flags that the suggested commands need to find the same state directory. No URL is repeated, as it may hold a password. */
-export function homeWords(flags: Parsed): readonly string[] {
+export function locationArguments(flags: Parsed): readonly string[] {
   const given = ['home', 'fleet'].flatMap((name) => (flags.text(name) === null ? [] : [`--${name}`, flags.text(name)!]));
   return (flags.on('local') ? [...given, '--local'] : given).map(shellWord);
 }
@@ -29,16 +29,16 @@ export function messageLines({ approvals, unreadable }: NonNullable<Review['mess
     ...unreadable.map((problem) => style.paint('alarm', clean(problem))),
     ...approvals.flatMap(({ id, fleet, agents, reason, type, data, requestedAt, approve, reject }) => {
       const text = JSON.stringify(data, null, 2);
-      const isCut = !named && text.length > PREVIEW_CHARS_MAX;
+      const isTruncated = !named && text.length > PREVIEW_CHARS_MAX;
       const receivers =
         agents.length === 0 ? `an output of ${fleet}` : `for ${agents.map((agent) => `${fleet}/${agent}`).join(', ')}`;
       return [
         '',
         `${style.paint('strong', id)}  ${clean(`${type} ${receivers}`)}  ${style.paint('dim', requestedAt)}`,
         `  ${clean(reason)}`,
-        ...(isCut ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
-        ...(isCut
-          ? [`  ${text.length - PREVIEW_CHARS_MAX} more characters: ${['skein review', id, ...homeWords(flags)].join(' ')}`]
+        ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
+        ...(isTruncated
+          ? [`  ${text.length - PREVIEW_CHARS_MAX} more characters: ${['skein review', id, ...locationArguments(flags)].join(' ')}`]
           : []),
         `  ${approve}`,
         `  ${reject}`,

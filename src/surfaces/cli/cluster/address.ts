@@ -4,19 +4,19 @@ import type { Outcome } from '../../../platform/index.ts';
 import type { Pair } from '../../shared/flag-types.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
-import { securityOf, securityVariable } from './security-variables.ts';
+import { readSecurityOptions, findClusterOnlyVariable } from './security-variables.ts';
 
 const HELP = 'skein help up';
 
 /** Reads `--store` and `--nats`, or their environment variables. Returns null if no store is given. */
-export function givenAddress(
+export function readClusterAddress(
   flags: Parsed,
   surface: Surface,
 ): Outcome<({ readonly store: string; readonly nats?: string } & Pick<ClusterOptions, 'security' | 'regionStores'>) | null> {
   const store = flags.text('store') ?? variable(surface, 'SKEIN_STORE');
   const nats = flags.text('nats') ?? variable(surface, 'SKEIN_NATS');
-  const security = securityOf(surface);
-  const regions = regionStoresOf(flags, surface);
+  const security = readSecurityOptions(surface);
+  const regions = readRegionStores(flags, surface);
   if (!regions.ok) return regions;
   const regionStores = regions.value === null ? {} : { regionStores: regions.value };
   if (store !== null)
@@ -32,7 +32,7 @@ export function givenAddress(
  * Reads the database URL of each region from `--region-store`, or else from the space-separated `SKEIN_REGION_STORES`. Returns
  * null if neither is set.
  */
-export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonly<Record<string, string>> | null> {
+export function readRegionStores(flags: Parsed, surface: Surface): Outcome<Readonly<Record<string, string>> | null> {
   const given = flags.all('region-store');
   const source = given.length > 0 ? '--region-store' : 'SKEIN_REGION_STORES';
   const urls = new Map<string, string>();
@@ -50,16 +50,16 @@ export function regionStoresOf(flags: Parsed, surface: Surface): Outcome<Readonl
  * allowed.
  */
 export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOptions> {
-  const address = givenAddress(flags, surface);
+  const address = readClusterAddress(flags, surface);
   if (!address.ok) return address;
   if (address.value === null) {
     const flag = ['node', 'lease-seconds', 'partitions'].find((name) => flags.text(name) !== null);
     const list = ['label', 'region-store'].find((name) => flags.all(name).length > 0);
     const set = ['SKEIN_NATS', 'SKEIN_REGION_STORES'].find((name) => variable(surface, name) !== null);
-    const stray = (flag ?? list) !== undefined ? `--${flag ?? list}` : (securityVariable(surface) ?? set);
-    const { keySource } = securityOf(surface) ?? {};
-    if (stray === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
-    return usage(`${stray} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
+    const clusterOnlySetting = (flag ?? list) !== undefined ? `--${flag ?? list}` : (findClusterOnlyVariable(surface) ?? set);
+    const { keySource } = readSecurityOptions(surface) ?? {};
+    if (clusterOnlySetting === undefined) return { ok: true, value: keySource === undefined ? {} : { security: { keySource } } };
+    return usage(`${clusterOnlySetting} is for a cluster, and requires --store`, 'pass --store postgres://..., or set SKEIN_STORE');
   }
   const node = flags.text('node') ?? variable(surface, 'SKEIN_NODE');
   const [seconds, partitions] = [flags.number('lease-seconds'), flags.number('partitions')];

@@ -29,10 +29,10 @@ export async function examineDatabase(database: Parameters<typeof checkCommit>[0
 }
 
 export function databaseFindings(settings: DatabaseSettings): Finding[] {
-  return [durability(settings), standby(settings)];
+  return [durabilityFinding(settings), standbyFinding(settings)];
 }
 
-function durability({ commit, fsync }: DatabaseSettings): Finding {
+function durabilityFinding({ commit, fsync }: DatabaseSettings): Finding {
   const finding = (state: Finding['state'], what: string, next = ''): Finding => ({ about: 'durability', state, what, next });
   if (commit === 'off')
     return finding('missing', 'synchronous_commit is off, so a crash would lose acknowledged work, and nodes refuse it', TURN_ON);
@@ -41,7 +41,7 @@ function durability({ commit, fsync }: DatabaseSettings): Finding {
   return finding('fit', `synchronous_commit is ${commit}, and fsync is on`);
 }
 
-function standby({ commit, names, standbys }: DatabaseSettings): Finding {
+function standbyFinding({ commit, names, standbys }: DatabaseSettings): Finding {
   const finding = (state: Finding['state'], what: string, next = ''): Finding => ({ about: 'standby', state, what, next });
   if (names.trim() === '')
     return finding(

@@ -4,59 +4,59 @@
  */
 import type { CheckClusterOptions } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
-import { checkRegion, missingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
+import { checkRegion, describeMissingUrl, readRegions, type Region } from '../../../features/fleet/cluster/regions/registry.ts';
 import { storedFleets } from '../../../features/fleet/cluster/settings.ts';
 import type { FleetSettings } from '../../../features/fleet/cluster/types.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { examineDatabase } from './doctor-database.ts';
 
-type Use = readonly [fleet: FleetSettings, region: Region];
+type FleetRegion = readonly [fleet: FleetSettings, region: Region];
 
 export async function examineRegions(options: CheckClusterOptions): Promise<Finding[]> {
   const urls = new Map(Object.entries(options.regionStores ?? {}));
-  const uses = await usesOf(options).catch(messageOf);
-  if (typeof uses === 'string') return [{ about: 'regions', state: 'missing', what: uses, next: '' }];
+  const fleetRegions = await listFleetRegions(options).catch(errorMessage);
+  if (typeof fleetRegions === 'string') return [{ about: 'regions', state: 'missing', what: fleetRegions, next: '' }];
   const findings: Finding[] = [];
-  for (const [, region] of uses)
+  for (const [, region] of fleetRegions)
     if (region.id !== null && !urls.has(region.name))
       findings.push({
         about: `region ${region.name}`,
         state: 'less',
-        what: `not checked: this command ${missingUrl(region)}`,
+        what: `not checked: this command ${describeMissingUrl(region)}`,
         next: '',
       });
   for (const [name, url] of urls) {
-    const own = uses.filter(([, region]) => region.name === name);
-    const found = await examine(url, own, options).catch((error: unknown) => [
-      { state: 'missing', what: messageOf(error), next: '' } as const,
+    const own = fleetRegions.filter(([, region]) => region.name === name);
+    const found = await examineRegionDatabase(url, own, options).catch((error: unknown) => [
+      { state: 'missing', what: errorMessage(error), next: '' } as const,
     ]);
     findings.push(...found.map((one) => ({ ...one, about: `region ${name}` })));
   }
   return findings;
 }
 
-async function usesOf({ store, security = {}, fleet: named }: CheckClusterOptions): Promise<Use[]> {
+async function listFleetRegions({ store, security = {}, fleet: named }: CheckClusterOptions): Promise<FleetRegion[]> {
   const main = await openDatabase(store, security, { connections: 1 });
   try {
-    const uses: Use[] = [];
+    const fleetRegions: FleetRegion[] = [];
     for (const fleet of (await storedFleets(main)).filter(({ name }) => name === (named ?? name)))
-      for (const region of await readRegions(main, fleet.name)) uses.push([fleet, region]);
-    return uses;
+      for (const region of await readRegions(main, fleet.name)) fleetRegions.push([fleet, region]);
+    return fleetRegions;
   } finally {
     await main.close();
   }
 }
 
-async function examine(
+async function examineRegionDatabase(
   url: string,
-  uses: readonly Use[],
+  fleetRegions: readonly FleetRegion[],
   { security = {} }: CheckClusterOptions,
 ): Promise<Omit<Finding, 'about'>[]> {
   const database = await openDatabase(url, security, { connections: 1 });
   try {
-    for (const [fleet, region] of uses) await checkRegion(database, database.name, fleet, region);
-    const what = `PostgreSQL at ${database.name} answers, and ${uses.length > 0 ? "is the region's database" : 'no node has used the region yet'}`;
+    for (const [fleet, region] of fleetRegions) await checkRegion(database, database.name, fleet, region);
+    const what = `PostgreSQL at ${database.name} answers, and ${fleetRegions.length > 0 ? "is the region's database" : 'no node has used the region yet'}`;
     return [{ state: 'fit', what, next: '' }, ...(await examineDatabase(database))];
   } finally {
     await database.close();

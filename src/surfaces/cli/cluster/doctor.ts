@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { checkCluster, type CheckClusterOptions, type ClusterCheck } from '../../../features/fleet/cluster/checks.ts';
 import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { examineRegions } from './doctor-regions.ts';
 import { examineDatabase } from './doctor-database.ts';
 
@@ -42,7 +42,7 @@ async function examineStore({ store, security = {} }: CheckClusterOptions): Prom
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     return await examineDatabase(database).finally(() => database.close());
   } catch (error) {
-    return [{ about: 'durability', state: 'missing', what: messageOf(error), next: '' }];
+    return [{ about: 'durability', state: 'missing', what: errorMessage(error), next: '' }];
   }
 }
 

@@ -3,17 +3,17 @@ import { importFleet, undoImport } from '../../../features/fleet/cluster/import.
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { resolveHome } from '../../shared/home.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
-import { givenAddress } from './address.ts';
+import { readClusterAddress } from './address.ts';
 
 const EXAMPLE = 'skein migrate support --store postgres://...';
 
 export async function migrateCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [fleet] = flags.words;
   if (fleet === undefined) throw failure('usage', 'skein migrate requires the name of a fleet', EXAMPLE);
-  const home = unwrap(homeOf(flags, surface));
+  const home = unwrap(resolveHome(flags, surface));
   try {
     if (flags.on('undo')) {
       const undone = undoImport(home, fleet);
@@ -26,7 +26,7 @@ export async function migrateCommand(flags: Parsed, surface: Surface): Promise<R
         ],
       };
     }
-    const address = unwrap(givenAddress(flags, surface));
+    const address = unwrap(readClusterAddress(flags, surface));
     if (address === null) throw failure('usage', 'skein migrate requires --store or SKEIN_STORE', EXAMPLE);
     const { database, copied } = await importFleet({ ...address, home, fleet });
     return {

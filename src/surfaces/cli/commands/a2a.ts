@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { isUnspecified, serveA2a } from '../../a2a/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
-import { flagsOfRun } from '../../shared/calls.ts';
+import { runFlagArguments } from '../../shared/calls.ts';
 import { type Address, LOOPBACK } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -15,19 +15,19 @@ export async function a2aCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const publicUrl = flags.text('public-url');
   if (publicUrl !== null && isUnspecified(publicUrl))
     throw failure('usage', `no client can connect to --public-url ${publicUrl}`, "pass this machine's name or address");
-  const runFlags = flagsOfRun(flags);
+  const runFlags = runFlagArguments(flags);
   if (flags.text('fleet') !== null && runFlags.length > 0)
     throw failure('usage', `--fleet starts no runs, so ${runFlags[0]!.split('=')[0]} does not apply`, 'skein help a2a');
   const exposed = unwrap(await exposedFleet('a2a', flags, surface));
   const fleet = exposed?.client;
-  const here = fleet === undefined ? await surface.openFleet(surface.cwd) : null;
-  if (here?.ok === false) throw new ProblemError(here.problem);
+  const runs = fleet === undefined ? await surface.openFleet(surface.cwd) : null;
+  if (runs?.ok === false) throw new ProblemError(runs.problem);
   // An empty variable counts as unset: no client could send it.
   const token = surface.env['SKEIN_A2A_TOKEN'] || randomBytes(24).toString('base64url');
   const server = unwrap(
     await serveA2a({
       ...listen,
-      ...(here === null ? { fleet: fleet! } : { repository: here.value.repository, cwd: surface.cwd, runFlags }),
+      ...(runs === null ? { fleet: fleet! } : { repository: runs.value.repository, cwd: surface.cwd, runFlags }),
       version: surface.versions.skein,
       publicUrl,
       token,

@@ -1,40 +1,40 @@
 /** `skein backup`: writes the state directory and Skein's git branches to one file or S3 object. */
 import { resolve } from 'node:path';
 import type { BackupReport } from '../../../operations/backup/backup.ts';
-import { isObjectUrl, uploading } from '../../../operations/object-storage.ts';
+import { isObjectUrl, uploadViaFile } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
-import { backupKey, stepsOn } from '../steps.ts';
+import { backupPassphrase, stepProgress } from '../steps.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { bytes, clean, plural } from '../../shared/terminal.ts';
 
 export async function backupCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
   if (name === undefined) throw failure('usage', 'skein backup needs the file to write', 'skein backup FILE');
-  const passphrase = backupKey(surface, flags.on('keys'));
+  const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined)
     throw failure(
       'usage',
       '--keys encrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
       'set SKEIN_BACKUP_KEY to a long passphrase',
     );
-  const steps = stepsOn(surface, 'backup');
+  const steps = stepProgress(surface, 'backup');
   const options = { passphrase, version: surface.versions.skein, onStep: steps.onStep };
   const target = { reach: 'database', subject: null } as const;
   const write = (file: string): Promise<BackupReport> =>
     operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, file })).finally(() => steps.end());
-  const written = isObjectUrl(name) ? { ...(await uploading(name, write)), file: name } : await write(resolve(surface.cwd, name));
+  const written = isObjectUrl(name) ? { ...(await uploadViaFile(name, write)), file: name } : await write(resolve(surface.cwd, name));
   // `left` lists what could not be included. A ledger is `sound` if it passes verification.
   const { file, bytes: size, sha256, ledgers, refs, keys, left } = written;
-  const unsound = ledgers.filter(({ sound }) => !sound);
+  const unverified = ledgers.filter(({ sound }) => !sound);
   return {
     document: { ...written, schema: 'skein.backed-up.v1', refs: Object.keys(refs).length, keys: keys !== null },
     text: (style) => [
       `${style.paint('strong', clean(file))}  ${bytes(size)}`,
       `  ${plural(ledgers.length, 'ledger')}, ${plural(Object.keys(refs).length, 'ref')}, ${keys === null ? 'no private keys' : 'private keys encrypted with SKEIN_BACKUP_KEY'}`,
       ...left.map(({ path, why }) => style.paint('alarm', `  not included: ${clean(path)}: ${clean(why)}`)),
-      ...unsound.map(({ name: ledger, finding }) =>
+      ...unverified.map(({ name: ledger, finding }) =>
         style.paint('alarm', `  included, but fails verification: ${ledger}: ${clean(finding ?? '')}`),
       ),
       style.paint('dim', `  manifest sha256  ${sha256}`),

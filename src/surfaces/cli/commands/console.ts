@@ -1,20 +1,20 @@
 /** `skein console`: serves the HTTP API and the console for a state directory or a cluster. */
 import { existsSync } from 'node:fs';
-import { isLoopback, makeHome } from '../../../platform/index.ts';
+import { isLoopback, createStateDirectory } from '../../../platform/index.ts';
 import { monitoringMount } from '../../http/index.ts';
 import { unwrap } from '../../../platform/problem.ts';
 import { type Address, LOOPBACK } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { resolveHome } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 import { startApiServer } from '../api-server.ts';
 
 export async function consoleCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const listen = flags.value<Address>('listen') ?? { host: LOOPBACK, port: 0 };
-  const home = unwrap(homeOf(flags, surface, { create: flags.text('home') === null }));
-  // `makeHome` makes git ignore the state directory, in which the API token is about to be stored.
-  if (existsSync(home)) makeHome(home);
+  const home = unwrap(resolveHome(flags, surface, { create: flags.text('home') === null }));
+  // `createStateDirectory` makes git ignore the state directory, in which the API token is about to be stored.
+  if (existsSync(home)) createStateDirectory(home);
   const mounts = [monitoringMount(isLoopback(listen.host) && flags.text('public-url') === null)];
   const served = unwrap(await startApiServer('console', flags, surface, { ...listen, home, mounts }));
   const { url } = served;

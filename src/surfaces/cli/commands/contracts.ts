@@ -8,14 +8,14 @@ import { resolve } from 'node:path';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { catalogue, system } from '../../../core/contracts/index.ts';
 import {
-  type Answer,
-  asyncApiOf,
-  compareEditions,
+  type CompatibilityAnswer,
+  buildAsyncApi,
+  compareVersions,
   type Contract,
   type ContractRegistry,
   type ContractTerms,
   type Evolution,
-  type Reading,
+  type Compatibility,
 } from '../../../core/protocol/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -29,10 +29,10 @@ const FILE_BYTES_MAX = 1_048_576; // the maximum message size, far above any rea
 export async function contractsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [action = 'list', first, second] = flags.words;
   const registry = catalogue();
-  const wrong = misuse(action, [first, second].filter((word) => word !== undefined).length);
-  if (wrong !== null) throw new ProblemError(wrong);
+  const problem = argumentProblem(action, [first, second].filter((word) => word !== undefined).length);
+  if (problem !== null) throw new ProblemError(problem);
   if (action === 'list') {
-    const contracts = registry.list().map((contract) => description(contract, registry));
+    const contracts = registry.list().map((contract) => describeContract(contract, registry));
     return { document: { schema: 'skein.contracts.v1', contracts }, text: (style) => listText(contracts, style) };
   }
   if (action === 'asyncapi' && first !== undefined) {
@@ -42,24 +42,24 @@ export async function contractsCommand(flags: Parsed, surface: Surface): Promise
     return 0;
   }
   if (action === 'asyncapi') {
-    const document = asyncApiOf(registry, { title: 'Skein', version: surface.versions.skein, aliases: system.aliasesOf });
+    const document = buildAsyncApi(registry, { title: 'Skein', version: surface.versions.skein, aliases: system.contractAliases });
     surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
     return 0;
   }
   if (action === 'show') {
-    const contract = unwrap(named(registry, first!));
-    const document = { schema: 'skein.contract.v1', ...description(contract, registry), jsonSchema: contract.schema };
+    const contract = unwrap(findContract(registry, first!));
+    const document = { schema: 'skein.contract.v1', ...describeContract(contract, registry), jsonSchema: contract.schema };
     return { document, text: (style) => showText(document, style) };
   }
-  const before = unwrap(await side(registry, first!, surface));
-  const after = unwrap(await side(registry, second!, surface));
+  const before = unwrap(await loadComparedSchema(registry, first!, surface));
+  const after = unwrap(await loadComparedSchema(registry, second!, surface));
   await import('../../../platform/index.ts'); // loading the platform also installs the schema validator
-  const evolution = compareEditions(before, after);
+  const evolution = compareVersions(before, after);
   const document = { schema: 'skein.evolution.v1', before: before.name, after: after.name, ...evolution };
   return { document, text: (style) => checkText(document, style), exit: evolution.bump === 'major' ? 1 : 0 };
 }
 
-function misuse(action: string, words: number): Problem | null {
+function argumentProblem(action: string, words: number): Problem | null {
   const wanted: Readonly<Record<string, number>> = { list: 0, asyncapi: 0, show: 1, check: 2 };
   const count = wanted[action];
   if (count === undefined)
@@ -81,14 +81,14 @@ interface Description extends ContractTerms {
   readonly aliases: readonly string[];
 }
 
-function description(contract: Contract, registry: ContractRegistry): Description {
+function describeContract(contract: Contract, registry: ContractRegistry): Description {
   const { type, hash, minor, durability, journal, signing, risk, orderingKey, idempotency, ttlMin, ttlMax, p50, p95 } = contract;
   return {
     number: registry.numberOf(type)!,
     type,
     minor,
     hash,
-    aliases: system.aliasesOf(type),
+    aliases: system.contractAliases(type),
     durability,
     journal,
     signing,
@@ -103,7 +103,7 @@ function description(contract: Contract, registry: ContractRegistry): Descriptio
 }
 
 /** Finds a contract by its type or an alias. A name without a version selects the newest version. */
-function named(registry: ContractRegistry, word: string): Outcome<Contract> {
+function findContract(registry: ContractRegistry, word: string): Outcome<Contract> {
   const exact = registry.get(word) ?? registry.get(system.resolveAlias(word)?.type ?? '');
   const versions = registry.list().filter(({ type, version }) => type === `${word}.v${version}`);
   const found = exact ?? versions.toSorted((a, b) => b.version - a.version)[0];
@@ -115,17 +115,17 @@ function named(registry: ContractRegistry, word: string): Outcome<Contract> {
   return { ok: false, problem: usage(`unknown contract "${word}"${near}`, 'skein contracts list').problem };
 }
 
-interface Side {
+interface ComparedSchema {
   readonly name: string;
   readonly schema: unknown;
   readonly terms?: Partial<ContractTerms>;
 }
 
 /** Loads one side of a comparison: a built-in contract, a JSON Schema file, or the output of `skein contracts show --json`. */
-async function side(registry: ContractRegistry, word: string, surface: Surface): Promise<Outcome<Side>> {
-  const known = named(registry, word);
+async function loadComparedSchema(registry: ContractRegistry, word: string, surface: Surface): Promise<Outcome<ComparedSchema>> {
+  const known = findContract(registry, word);
   if (known.ok) return { ok: true, value: { name: known.value.type, schema: known.value.schema, terms: known.value } };
-  const missing = (what: string): Outcome<Side> => {
+  const missing = (what: string): Outcome<ComparedSchema> => {
     const next = 'pass a contract name (see skein contracts list) or a JSON Schema file';
     return { ok: false, problem: { kind: 'missing', what, details: [], next } };
   };
@@ -181,21 +181,21 @@ function checkText({ before, after, live, strict, bump, terms }: Checked, style:
   }[bump];
   const lines = [style.paint('strong', `${clean(before)} -> ${clean(after)}`), ''];
   lines.push(`  ${style.paint(bump === 'major' ? 'alarm' : 'plain', needs)}`, '');
-  lines.push(...readingText('between hosts (readers ignore unknown fields)', live, style), '');
-  lines.push(...readingText('strict validation (unknown fields are not ignored)', strict, style));
+  lines.push(...compatibilityLines('between hosts (readers ignore unknown fields)', live, style), '');
+  lines.push(...compatibilityLines('strict validation (unknown fields are not ignored)', strict, style));
   if (terms.length > 0) lines.push('', ...terms.map(({ why }) => `  ${why}`));
   return lines;
 }
 
-function readingText(title: string, { backward, forward }: Reading, style: Style): string[] {
+function compatibilityLines(title: string, { backward, forward }: Compatibility, style: Style): string[] {
   return [
     style.paint('dim', `  ${title}`),
-    ...answerText('backward: new readers, old messages', backward, style),
-    ...answerText('forward: old readers, new messages', forward, style),
+    ...directionLines('backward: new readers, old messages', backward, style),
+    ...directionLines('forward: old readers, new messages', forward, style),
   ];
 }
 
-function answerText(title: string, answer: Answer, style: Style): string[] {
+function directionLines(title: string, answer: CompatibilityAnswer, style: Style): string[] {
   if (answer.answer === 'yes') return [`  ${symbol(style, 'landed')} ${title}`];
   const mark = style.paint('alarm', symbol(style, answer.answer === 'no' ? 'refused' : 'unavailable'));
   const why = `${answer.path} ${answer.rule}`;

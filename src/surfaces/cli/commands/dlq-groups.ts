@@ -19,14 +19,14 @@ import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
-import { refusalToConfirm } from '../confirmation.ts';
+import { confirmPlan } from '../confirmation.ts';
 
 type Action = 'retry' | 'drop';
 
-const PAST = { retry: 'retried', drop: 'dropped' } as const;
+const PAST_TENSE = { retry: 'retried', drop: 'dropped' } as const;
 
 /** Returns the same stores with only the dead letters that match the filter. */
-export async function narrowed(stores: LetterStores, filter: LetterFilter): Promise<LetterStores> {
+export async function filterLetterStores(stores: LetterStores, filter: LetterFilter): Promise<LetterStores> {
   const matching = new Set((await selectLetters(allStores(stores), filter)).map(({ letter }) => letter));
   const narrow = (store: LetterStore): LetterStore => ({ ...store, letters: store.letters.filter((one) => matching.has(one)) });
   return { ...stores, main: stores.main && narrow(stores.main), hosts: stores.hosts.map(narrow) };
@@ -66,7 +66,7 @@ export async function settleAll(
     };
   // An unfiltered `retry --all` was released without a confirmation prompt, so it must not get one.
   if (plan.letters.length > 0 && (isFiltered || action === 'drop')) {
-    const refusal = await refusalToConfirm(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
+    const refusal = await confirmPlan(flags, surface, `${action === 'drop' ? 'drops' : 'retries'} dead letters`, lines);
     if (refusal !== null) throw new ProblemError(refusal);
   }
   const result = await settleLetters({ stores, unreadable }, plan.letters, action);
@@ -74,11 +74,11 @@ export async function settleAll(
   const repeating = plan.effects.flatMap(({ repeats, keys, summary }) =>
     keys.filter((key) => repeats && retried.has(key)).map((key) => `${key}: ${summary}`),
   );
-  const problems = [...result.failed.map(({ key, error }) => `${key} was not ${PAST[action]}: ${error}`), ...unreadable];
+  const problems = [...result.failed.map(({ key, error }) => `${key} was not ${PAST_TENSE[action]}: ${error}`), ...unreadable];
   return {
     document: {
-      schema: `skein.dead-letters-${PAST[action]}.v1`,
-      [PAST[action]]: result.settled.map(withRun),
+      schema: `skein.dead-letters-${PAST_TENSE[action]}.v1`,
+      [PAST_TENSE[action]]: result.settled.map(withRun),
       failed: result.failed.map(withRun),
       unreadable,
       ...(result.gone.length > 0 && { gone: result.gone.map(withRun) }),
@@ -94,12 +94,12 @@ export async function settleAll(
 }
 
 /** Completes the sentence "it will be retried when ..." for a host or run that is not running. */
-export function nextOpening(run: string): string {
+export function describeNextStart(run: string): string {
   return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
 }
 
 /** The display name of a dead letter's owner: `run N`, or a host's name as `skein verify --all` prints it. */
-export function nameOf(run: string): string {
+export function letterOwnerName(run: string): string {
   return run.startsWith('host/') ? displayName(run) : `run ${run}`;
 }
 
@@ -115,8 +115,8 @@ function planLines({ letters, effects }: LetterPlan, action: Action): string[] {
 function countLines({ settled, gone }: SettledLetters): string[] {
   const counts = Array.from(Map.groupBy(settled, ({ host, done }) => `${host} ${done}`).values(), (group) => {
     const { host, done } = group[0]!;
-    const words = { noted: `will be retried when ${nextOpening(host)}`, 'handed-in': 'resubmitted', dropped: 'dropped' };
-    return `${nameOf(host)}: ${plural(group.length, 'dead letter')} ${words[done]}`;
+    const outcomeTexts = { noted: `will be retried when ${describeNextStart(host)}`, 'handed-in': 'resubmitted', dropped: 'dropped' };
+    return `${letterOwnerName(host)}: ${plural(group.length, 'dead letter')} ${outcomeTexts[done]}`;
   });
   return gone.length === 0 ? counts : [...counts, `${gone.length} had been resumed by a caller, retried or dropped meanwhile`];
 }

@@ -10,8 +10,8 @@ import { displayName } from '../../../platform/host-address.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { errorLines } from '../../shared/error-text.ts';
 import { operate } from '../deployment.ts';
-import { filterFrom } from '../fleet/filter-flags.ts';
-import { listGroups, nameOf, narrowed, nextOpening, settleAll } from './dlq-groups.ts';
+import { readMessageFilter } from '../fleet/filter-flags.ts';
+import { listGroups, letterOwnerName, filterLetterStores, describeNextStart, settleAll } from './dlq-groups.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
@@ -23,19 +23,19 @@ const SHOWN_MAX = 200; // text output only; the JSON document lists all
 const BYTES_SHOWN_MAX = 4000;
 
 export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [action = 'list', word] = flags.words;
+  const [action = 'list', keySuffix] = flags.words;
   const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
   // The first step to repeat. An empty string repeats all steps, and undefined continues at the failed one.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
   if (!ACTIONS.includes(action))
     throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
   const isListing = action === 'list' || action === 'groups';
-  const filter = filterFrom(flags);
+  const filter = readMessageFilter(flags);
   const isFiltered = Object.keys(filter).length > 0;
-  if (isAll && (!['retry', 'drop'].includes(action) || word !== undefined))
+  if (isAll && (!['retry', 'drop'].includes(action) || keySuffix !== undefined))
     throw failure('usage', '--all is for retry and drop, in place of a key', 'skein dlq retry --all');
   if (isFiltered && !isListing && !isAll) throw failure('usage', 'filters are for list, groups and --all', 'skein help dlq');
-  if (!isListing && word === undefined && !isAll)
+  if (!isListing && keySuffix === undefined && !isAll)
     throw failure('usage', `skein dlq ${action} requires the key of a dead letter, or a unique suffix of it`, 'skein dlq list');
   if (from !== undefined && (action !== 'retry' || isAll))
     throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
@@ -44,8 +44,8 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });
     if (isAll) return settleAll(stores, filter, action === 'retry' ? 'retry' : 'drop', flags, surface);
     if (action === 'groups') return listGroups(stores, filter);
-    if (action === 'list') return list(isFiltered ? await narrowed(stores, filter) : stores, isFiltered);
-    const found = findLetter(stores, word!);
+    if (action === 'list') return list(isFiltered ? await filterLetterStores(stores, filter) : stores, isFiltered);
+    const found = findLetter(stores, keySuffix!);
     const plan = action === 'drop' ? null : await planRetry(found, from);
     const [{ store, letter }, run, retry] = [found, found.store.host, plan && { retry: plan }];
     if (action === 'show' || isDryRun)
@@ -55,14 +55,14 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
       };
     const { key } = letter;
     const done = unwrap(await store.settle(key, action === 'retry' ? 'retry' : 'drop', { from }));
-    const words = {
+    const outcomeTexts = {
       dropped: `${key} dropped and recorded in the ledger`,
       'handed-in': `${key} resubmitted; skein dlq list --run ${displayName(run)} shows it if it fails again`,
-      noted: `${key} will be retried when ${nextOpening(run)}`,
+      noted: `${key} will be retried when ${describeNextStart(run)}`,
     } as const;
     return {
       document: { schema: 'skein.dead-letter-done.v1', run, key, done, ...retry },
-      text: () => [clean(words[done]), ...(plan === null ? [] : [clean(plan.summary)])],
+      text: () => [clean(outcomeTexts[done]), ...(plan === null ? [] : [clean(plan.summary)])],
     };
   });
 }
@@ -94,7 +94,7 @@ function withTimes(letter: host.DeadLetter): object {
 }
 
 function listText(run: string, letters: readonly host.DeadLetter[], style: Style): string[] {
-  if (letters.length === 0) return [`${nameOf(run)} has no dead letters`];
+  if (letters.length === 0) return [`${letterOwnerName(run)} has no dead letters`];
   const rows = letters
     .slice(-SHOWN_MAX)
     .map((letter): Cell[] => [
@@ -106,7 +106,7 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
       { text: clean(letter.detail), tone: 'dim' },
     ]);
   const more = letters.length > SHOWN_MAX ? [`and ${letters.length - SHOWN_MAX} older; --json lists all`] : [];
-  return [`${nameOf(run)}  ${plural(letters.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
+  return [`${letterOwnerName(run)}  ${plural(letters.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
 }
 
 /**
@@ -121,7 +121,7 @@ function shortKey({ key, kind }: host.DeadLetter, all: readonly host.DeadLetter[
 
 function letterText(run: string, letter: host.DeadLetter, plan: RetryPlan | null, style: Style): string[] {
   const { key, type, room, source, audience, history, triesTotal, bytes } = letter;
-  const said = type === '' ? [] : [`${type} from ${source} to ${audience}`];
+  const routeLines = type === '' ? [] : [`${type} from ${source} to ${audience}`];
   const shown =
     bytes === null
       ? []
@@ -133,7 +133,7 @@ function letterText(run: string, letter: host.DeadLetter, plan: RetryPlan | null
         ];
   return [
     `${style.paint('strong', clean(key))}  ${run.startsWith('host/flow/') ? '' : `actor ${clean(room)}, `}${plural(triesTotal, 'attempt')}`,
-    ...said.map((line) => clean(line)),
+    ...routeLines.map((line) => clean(line)),
     ...history.map(({ at, reason, detail }) => `  ${iso(at)}  ${style.paint('alarm', reason)}  ${clean(detail)}`),
     ...(letter.error === undefined ? [] : ['', ...errorLines(letter.error).map(clean)]),
     ...shown.map((line) => clean(line)),

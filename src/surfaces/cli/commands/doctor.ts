@@ -8,13 +8,13 @@ import type { Fleet, Finding } from '../../../operations/repo/index.ts';
 import { listHosts } from '../../../platform/home-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
-import { homeOf, isHomeNamed } from '../../shared/home.ts';
+import { resolveHome, isHomeNamed } from '../../shared/home.ts';
 import { clusterAddress } from '../deployment.ts';
-import { requestOf, settingsOf } from '../config/config.ts';
+import { buildRunRequest, resolveSettings } from '../config/config.ts';
 import { isOutsideGit } from '../git-directory.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { DoctorDocument } from '../../shared/schema.ts';
-import { endOf, haltWords } from '../../shared/summary.ts';
+import { liftCommand, formatHalt } from '../../shared/summary.ts';
 import { emit, type ExitCode, skeinFile, type Surface, wantsJson } from '../../shared/surface.ts';
 import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
@@ -30,7 +30,7 @@ const NO_REPOSITORY: Finding = {
 
 export async function doctorCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const home = homeOf(flags, surface);
+  const home = resolveHome(flags, surface);
   const cluster = flags.on('local') ? null : clusterAddress(flags, surface);
   if (cluster?.ok === false) throw new ProblemError(cluster.problem);
   if (cluster !== null && cluster.value !== null) {
@@ -39,8 +39,8 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
     const findings = await examineCluster({ ...cluster.value, node }, surface.now());
     return report([...findings, nodeVersion(surface)], null, json, surface);
   }
-  const stray = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
-  if (stray !== undefined) throw failure('usage', `--${stray} is for a cluster`, 'pass --store postgres://..., without --local');
+  const clusterOnlyFlag = ['store', 'nats', 'node', 'fleet'].find((name) => flags.text(name) !== null);
+  if (clusterOnlyFlag !== undefined) throw failure('usage', `--${clusterOnlyFlag} is for a cluster`, 'pass --store postgres://..., without --local');
   if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
@@ -49,20 +49,20 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
   const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);
   // If git is missing, opening the repository fails for the same reason. Report that only once.
-  const isSaid = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
-  const here = opened.ok
-    ? await examineHere(opened.value, flags, { ...surface, cwd })
-    : isSaid
+  const isAlreadyReported = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
+  const repositoryFindings = opened.ok
+    ? await examineRepository(opened.value, flags, { ...surface, cwd })
+    : isAlreadyReported
       ? []
       : [missing('repository', opened.problem)];
   const hosts = opened.ok ? await examineHosts(opened.value.home) : [];
-  return report([...here, ...hosts, ...machine], opened.ok ? opened.value.repository : null, json, surface);
+  return report([...repositoryFindings, ...hosts, ...machine], opened.ok ? opened.value.repository : null, json, surface);
 }
 
 function report(findings: Finding[], repository: string | null, json: boolean, surface: Surface): ExitCode {
   const fit = findings.every(({ state }) => state !== 'missing');
   const document: DoctorDocument = { schema: 'skein.doctor.v1', fit, repository, versions: surface.versions, findings };
-  emit(surface, json, document, (style) => page(document, style));
+  emit(surface, json, document, (style) => reportLines(document, style));
   return fit ? 0 : 4;
 }
 
@@ -92,18 +92,18 @@ async function examineHosts(home: string): Promise<Finding[]> {
 }
 
 function haltFinding(halt: HaltRow): Finding {
-  return { about: 'halt', state: 'less', what: haltWords(halt), next: endOf(halt) };
+  return { about: 'halt', state: 'less', what: formatHalt(halt), next: liftCommand(halt) };
 }
 
-async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
+async function examineRepository(fleet: Fleet, flags: Parsed, surface: Surface): Promise<readonly Finding[]> {
   const { examineHome, examinePlan, missing } = await import('../../../operations/repo/doctor.ts');
   const file = await skeinFile(fleet.repository);
-  const settings = settingsOf(flags, surface.env, file.ok ? file.value : {});
-  const request = file.ok && settings.ok ? requestOf(surface.cwd, flags, surface.env, file.value, settings.value) : null;
-  const wrong = [file, settings, request].find((one) => one?.ok === false);
+  const settings = resolveSettings(flags, surface.env, file.ok ? file.value : {});
+  const request = file.ok && settings.ok ? buildRunRequest(surface.cwd, flags, surface.env, file.value, settings.value) : null;
+  const failed = [file, settings, request].find((one) => one?.ok === false);
   const plan =
-    wrong?.ok === false
-      ? [missing('settings', wrong.problem)]
+    failed?.ok === false
+      ? [missing('settings', failed.problem)]
       : request?.ok === true
         ? examinePlan(await fleet.prepare(request.value))
         : [];
@@ -111,23 +111,23 @@ async function examineHere(fleet: Fleet, flags: Parsed, surface: Surface): Promi
   return [...halts.map(haltFinding), ...findings, ...plan];
 }
 
-function page({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {
+function reportLines({ fit, repository, findings: all }: DoctorDocument, style: Style): string[] {
   const findings = all.map((finding) => ({ ...finding, about: LABELS.get(finding.about) ?? finding.about }));
-  const needy = findings.filter(({ state }) => state !== 'fit');
-  const sound = findings.filter(({ state }) => state === 'fit');
-  const warnings = needy.filter(({ state }) => state === 'less').length;
+  const notPassed = findings.filter(({ state }) => state !== 'fit');
+  const passed = findings.filter(({ state }) => state === 'fit');
+  const warnings = notPassed.filter(({ state }) => state === 'less').length;
   const verdict = [
-    fit ? 'ready' : `not ready: ${plural(needy.length - warnings, 'problem')}`,
+    fit ? 'ready' : `not ready: ${plural(notPassed.length - warnings, 'problem')}`,
     ...(warnings === 0 ? [] : [plural(warnings, 'warning')]),
   ].join(', ');
   const width = 2 + Math.max(...findings.map(({ about }) => about.length));
   return [
     `${style.paint(fit ? 'strong' : 'alarm', verdict)}${repository === null ? '' : `  ${style.paint('dim', clean(repository))}`}`,
-    ...[...needy]
+    ...[...notPassed]
       .toSorted((a, b) => Number(a.state === 'less') - Number(b.state === 'less'))
-      .flatMap((one) => ['', ...needyLines(one, style)]),
+      .flatMap((one) => ['', ...problemLines(one, style)]),
     '',
-    ...sound.flatMap(({ about, what }) =>
+    ...passed.flatMap(({ about, what }) =>
       beside(style, `  ${symbol(style, 'landed')} ${pad(clean(about), width)}`, width + 4, clean(what), LINES_MAX).map((line) =>
         style.paint('dim', line),
       ),
@@ -135,7 +135,7 @@ function page({ fit, repository, findings: all }: DoctorDocument, style: Style):
   ];
 }
 
-function needyLines({ about, state, what, next }: Finding, style: Style): string[] {
+function problemLines({ about, state, what, next }: Finding, style: Style): string[] {
   const mark = style.paint('alarm', symbol(style, state === 'missing' ? 'refused' : 'open'));
   return [
     `  ${mark} ${style.paint('strong', clean(about))}`,

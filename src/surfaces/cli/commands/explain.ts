@@ -29,8 +29,8 @@ export async function explainCommand(flags: Parsed, surface: Surface): Promise<R
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', clean(subject))}  ${run === null ? '' : `in run ${run}, `}from ${iso(start)}`,
     ...lines.map((line) => {
-      const place = isHalt || NOTES.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
-      const lead = `${clock(Math.max(0, line.at - start)).padStart(8)}  ${place.padEnd(10)}  ${line.kind.padEnd(16)}`;
+      const source = isHalt || NOTES.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
+      const lead = `${clock(Math.max(0, line.at - start)).padStart(8)}  ${source.padEnd(10)}  ${line.kind.padEnd(16)}`;
       return `  ${style.paint('dim', lead)}  ${clean(isHalt ? participantName(line.who) : line.who)}: ${clean(line.what)}`;
     }),
     ...(left > 0 ? [style.paint('dim', `  and ${left} more`)] : []),

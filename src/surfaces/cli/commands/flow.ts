@@ -1,20 +1,20 @@
 /**
  * `skein flow`: lists and shows flows, running or stopped, replays and fuzzes their agents, and promotes or rolls back a canary.
- * In a flow's status, `release` is an agent's canary, `edition` its version, the state `trying` means that the canary is in
+ * In a flow's status, `release` is an agent's canary, `edition` its version, the state `canaryAgent` means that the canary is in
  * progress, and `whole` holds the end-to-end figures.
  */
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
-import type { FlowReading } from '../../../features/flow/inspect.ts';
-import { attentionOfFlow } from '../../../operations/attention.ts';
+import type { FlowSnapshot } from '../../../features/flow/inspect.ts';
+import { flowAttention } from '../../../operations/attention.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { flowDocument } from '../../shared/status-document.ts';
-import { refusalToLoosen } from '../confirmation.ts';
+import { confirmRelaxation } from '../confirmation.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -22,11 +22,11 @@ import { type Cell, clean, plural, type Style, symbol, table } from '../../share
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { operate } from '../deployment.ts';
 
-type AgentStatus = FlowReading['status']['agents'][number];
+type AgentStatus = FlowSnapshot['status']['agents'][number];
 type Release = AgentStatus['release'] & {};
 
 /** A clustered fleet has no single process id. `nodes` lists where it runs. */
-type Reading = FlowReading & { readonly nodes?: readonly string[] };
+type Reading = FlowSnapshot & { readonly nodes?: readonly string[] };
 
 const DATA_SHOWN_MAX = 300;
 const ACTIONS = ['list', 'show', 'replay', 'fuzz', 'promote', 'rollback'];
@@ -43,12 +43,12 @@ export async function flowCommand(flags: Parsed, surface: Surface): Promise<Exit
   if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
   // `create` accepts a directory without state, so that the output can name it and say that it has no flows.
   const target = { ...hostTarget(name), withoutRuns: true, create: true };
-  return operate(flags, surface, target, (deployment) => act(deployment, flags, surface, json));
+  return operate(flags, surface, target, (deployment) => runSubcommand(deployment, flags, surface, json));
 }
 
-async function act(deployment: Deployment, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
-  const [action = 'list', name, word] = flags.words;
-  const wrong = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
+async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
+  const [action = 'list', name, argument] = flags.words;
+  const failUsage = (what: string, next: string): ExitCode => fail(surface, json, usage(what, next).problem);
   const found = await deployment.flows();
   const [{ flows, unreadable }, home] = [found, deployment.kind === 'directory' ? deployment.home : null];
   const place = home ?? 'the cluster';
@@ -57,11 +57,11 @@ async function act(deployment: Deployment, flags: Parsed, surface: Surface, json
     emit(surface, json, document, (style) => listText(flows, unreadable, place, style));
     return 0;
   }
-  if (name === undefined) return wrong(`skein flow ${action} needs the name of a flow`, 'skein flow');
+  if (name === undefined) return failUsage(`skein flow ${action} needs the name of a flow`, 'skein flow');
   const flow = flows.find((one) => one.name === name);
   if (flow === undefined) {
     const names = flows.map((one) => one.name);
-    return wrong(
+    return failUsage(
       `there is no flow ${name} in ${place}${hint(name, names)}`,
       names.length === 0 ? 'skein flow --home DIR' : 'skein flow',
     );
@@ -72,19 +72,19 @@ async function act(deployment: Deployment, flags: Parsed, surface: Surface, json
   }
   if (action === 'replay')
     return home === null
-      ? wrong(`skein flow replay reads a state directory, and ${name} runs in a cluster`, 'skein explain MESSAGE')
-      : replay(flow, home, word, flags, surface, json);
+      ? failUsage(`skein flow replay reads a state directory, and ${name} runs in a cluster`, 'skein explain MESSAGE')
+      : replay(flow, home, argument, flags, surface, json);
   const to = action === 'promote' ? 'promoted' : 'rolled-back';
-  const agent = flow.status.agents.find((one) => one.name === word);
+  const agent = flow.status.agents.find((one) => one.name === argument);
   if (agent?.release == null) {
     const open = flow.status.agents.flatMap((one) => (one.release === null ? [] : [one.name]));
     const what = open.length === 0 ? 'none of its agents has a canary' : `agents with a canary: ${open.join(', ')}`;
-    return wrong(`${action} requires an agent of ${name} that has a canary: ${what}`, `skein flow show ${name}`);
+    return failUsage(`${action} requires an agent of ${name} that has a canary: ${what}`, `skein flow show ${name}`);
   }
   const { release } = agent;
   if (to === 'promoted' && release.state !== 'promoted') {
-    const says = `version ${editionOf(release)} of ${agent.name} will receive all messages: ${stateText(release)}`;
-    const refused = await refusalToLoosen(flags, surface, [says]);
+    const consequence = `version ${versionLabel(release)} of ${agent.name} will receive all messages: ${formatCanaryState(release)}`;
+    const refused = await confirmRelaxation(flags, surface, [consequence]);
     if (refused !== null) throw new ProblemError(refused);
   }
   const by = surface.env['USER'] ?? 'operator';
@@ -97,7 +97,7 @@ async function act(deployment: Deployment, flags: Parsed, surface: Surface, json
     to,
     done: decided,
   };
-  const who = to === 'promoted' ? `version ${editionOf(release)}` : 'the stable version';
+  const who = to === 'promoted' ? `version ${versionLabel(release)}` : 'the stable version';
   const when = decided === 'live' ? 'from now on' : `when ${name} is next opened`;
   emit(surface, json, document, () => [`${clean(agent.name)}: ${clean(who)} receives all messages ${when}`]);
   return 0;
@@ -105,10 +105,10 @@ async function act(deployment: Deployment, flags: Parsed, surface: Surface, json
 
 /** Loads the agents that a module exports, or only the one that `--agent` names. */
 async function chosenAgents(file: string, flags: Parsed, surface: Surface, example: string): Promise<Outcome<readonly Agent[]>> {
-  const { agentsIn } = await import('../../../features/flow/replay.ts');
+  const { importAgents } = await import('../../../features/flow/replay.ts');
   let agents: readonly Agent[];
   try {
-    agents = await agentsIn(resolve(surface.cwd, file));
+    agents = await importAgents(resolve(surface.cwd, file));
   } catch (error) {
     const what = `cannot load ${file}: ${(error as Error).message}`;
     return { ok: false, problem: { kind: 'missing', what, details: [], next: example } };
@@ -130,7 +130,7 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   const agents: Fuzzed[] = [];
   // oxlint-disable-next-line no-await-in-loop -- in one order, so that a seed is a seed
   for (const agent of chosen) agents.push(await fuzzAgent(agent, { seed, messages }));
-  const isWell = agents.every(({ findings }) => findings.length === 0);
+  const hasPassed = agents.every(({ findings }) => findings.length === 0);
   emit(surface, json, { schema: 'skein.flow-fuzz.v1', seed, agents }, (style) =>
     agents.flatMap(({ agent, messages: done, findings }) => [
       `${style.paint(findings.length === 0 ? 'strong' : 'alarm', clean(agent))}  ${plural(done, 'message')}: ${findings.length === 0 ? 'no errors, deterministic' : plural(findings.length, 'finding')}`,
@@ -142,11 +142,11 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
       ]),
     ]),
   );
-  return isWell ? 0 : 1;
+  return hasPassed ? 0 : 1;
 }
 
 async function replay(
-  { name }: FlowReading,
+  { name }: FlowSnapshot,
   home: string,
   file: string | undefined,
   flags: Parsed,
@@ -161,10 +161,10 @@ async function replay(
   const next = flags.on('next');
   const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
   if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
-  const again = await replayFlow({ home, name, agents: chosen, next, ...range });
-  const { messages, missing, first, prunedBefore, failing = [] } = again;
-  const differing = again.differing - failing.length;
-  const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...again };
+  const result = await replayFlow({ home, name, agents: chosen, next, ...range });
+  const { messages, missing, first, prunedBefore, failing = [] } = result;
+  const differing = result.differing - failing.length;
+  const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...result };
   emit(surface, json, document, (style) => [
     `${style.paint(differing === 0 ? 'strong' : 'alarm', name)}  ${plural(messages, 'message')} replayed: ${differing === 0 ? 'outputs and state are identical' : `${differing} had a different result`}`,
     ...(first === null
@@ -180,7 +180,7 @@ async function replay(
     ...(missing === 0 ? [] : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
     ...(prunedBefore === undefined ? [] : [style.paint('dim', `  history before ${iso(prunedBefore)} was pruned`)]),
   ]);
-  return again.differing === 0 ? 0 : 1;
+  return result.differing === 0 ? 0 : 1;
 }
 
 /** Describes where the flow runs. Returns null if it is not running. */
@@ -190,56 +190,56 @@ function runsOn({ pid, nodes = [] }: Reading): string | null {
 
 // Terminal output
 
-const count = (value: number): string => value.toLocaleString('en-US');
+const formatCount = (value: number): string => value.toLocaleString('en-US');
 const sum = (
   agents: readonly AgentStatus[],
   what: 'done' | 'failed' | 'waiting' | 'running' | 'suspended' | 'awaitingApproval',
 ): number => agents.reduce((all, agent) => all + agent[what], 0);
 
 /** Returns `2` for `2 a1b2c3d4`. The suffix only distinguishes different source code under the same version. */
-function editionOf({ edition }: Release): string {
+function versionLabel({ edition }: Release): string {
   return edition.slice(0, edition.lastIndexOf(' '));
 }
 
 /** In a release, `next` counts the messages of the canary, and `now` those of the stable version. */
-function stateText({ state, share, next, now, why }: Release): string {
-  const side = ({ tried, failed, late }: Release['now']): string =>
-    `${count(tried)} attempted, ${count(failed)} failed, ${count(late)} late`;
-  const counts = `${side(next)}; stable version: ${side(now)}`;
+function formatCanaryState({ state, share, next, now, why }: Release): string {
+  const formatCounts = ({ tried, failed, late }: Release['now']): string =>
+    `${formatCount(tried)} attempted, ${formatCount(failed)} failed, ${formatCount(late)} late`;
+  const counts = `${formatCounts(next)}; stable version: ${formatCounts(now)}`;
   return state === 'trying' ? `${share} % of the messages: ${counts}` : `${why}. ${counts}`;
 }
 
-function stateOf(flow: Reading, style: Style): string {
+function formatFlowState(flow: Reading, style: Style): string {
   const on = runsOn(flow);
   if (on === null) return style.paint('dim', `not running; as of ${iso(flow.asOf)}`);
   return style.paint(flow.halt === null ? 'dim' : 'alarm', `${flow.halt ?? 'running'}, ${on}`);
 }
 
 /** Right-aligns the columns from `from` up to, but not including, `to`. */
-function numbers(rows: readonly (readonly Cell[])[], from: number, to: number): readonly (readonly Cell[])[] {
+function alignRight(rows: readonly (readonly Cell[])[], from: number, to: number): readonly (readonly Cell[])[] {
   const width = (column: number): number => Math.max(...rows.map((row) => row[column]!.text.length));
   return rows.map((row) => row.map((cell, i) => (i >= from && i < to ? { ...cell, text: cell.text.padStart(width(i)) } : cell)));
 }
 
-function rowOf(name: string, agents: readonly AgentStatus[], dead: number, time: Pick<AgentStatus, 'p95' | 'slo'>): Cell[] {
+function statisticsRow(name: string, agents: readonly AgentStatus[], dead: number, time: Pick<AgentStatus, 'p95' | 'slo'>): Cell[] {
   const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
   const target = time.slo === null ? '' : ` (target ${formatDuration(time.slo)})`;
   return [
     { text: clean(name), tone: 'strong' },
-    { text: count(sum(agents, 'done')) },
+    { text: formatCount(sum(agents, 'done')) },
     {
-      text: count(sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval')),
+      text: formatCount(sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval')),
       tone: 'dim',
     },
-    { text: count(failed), tone: 'dim' },
-    { text: count(dead), tone: dead > 0 ? 'alarm' : 'dim' },
+    { text: formatCount(failed), tone: 'dim' },
+    { text: formatCount(dead), tone: dead > 0 ? 'alarm' : 'dim' },
     { text: time.p95 === null ? '-' : `${formatDuration(time.p95)}${target}`, tone: isLate ? 'alarm' : 'dim' },
   ];
 }
 
 const HEAD = ['done', 'open', 'failed attempts', 'dead letters', 'p95'].map((text): Cell => ({ text, tone: 'dim' }));
 
-function listText(flows: readonly FlowReading[], unreadable: readonly string[], home: string, style: Style): string[] {
+function listText(flows: readonly FlowSnapshot[], unreadable: readonly string[], home: string, style: Style): string[] {
   const lines = unreadable.map((line) => style.paint('alarm', clean(line)));
   if (flows.length === 0)
     return [...lines, `there are no flows in ${home}`, `${style.paint('dim', 'next:')}  skein flow --home DIR`];
@@ -247,18 +247,18 @@ function listText(flows: readonly FlowReading[], unreadable: readonly string[], 
 }
 
 /** `fleets` names the flows that are fleets. */
-export function flowTable(flows: readonly FlowReading[], style: Style, fleets: readonly string[] = []): string[] {
+export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: readonly string[] = []): string[] {
   const rows = flows.map((flow): Cell[] => {
     const { agents, whole } = flow.status;
     const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
-    const editions = agents.flatMap(({ name, release }) =>
-      release?.state === 'trying' ? [`${name} ${editionOf(release)}: ${release.share} %`] : [],
+    const versions = agents.flatMap(({ name, release }) =>
+      release?.state === 'trying' ? [`${name} ${versionLabel(release)}: ${release.share} %`] : [],
     );
     const state = runsOn(flow) === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : (flow.halt ?? 'running');
     return [
-      ...rowOf(flow.name, agents, dead, whole),
+      ...statisticsRow(flow.name, agents, dead, whole),
       { text: state, tone: runsOn(flow) === null ? 'dim' : flow.halt === null ? 'plain' : 'alarm' },
-      { text: clean(editions.join(', ')), tone: 'conflict' },
+      { text: clean(versions.join(', ')), tone: 'conflict' },
     ];
   });
   const kinds = [
@@ -267,41 +267,41 @@ export function flowTable(flows: readonly FlowReading[], style: Style, fleets: r
   ] as const;
   const title = kinds.flatMap(([number, kind]) => (number === 0 ? [] : [plural(number, kind)])).join(', ');
   const head = [{ text: title, tone: 'dim' } as const, ...HEAD, { text: '' }, { text: '' }];
-  return table(style, numbers([head, ...rows], 1, 6), [7], 0);
+  return table(style, alignRight([head, ...rows], 1, 6), [7], 0);
 }
 
-export function agentTable({ status: { agents }, letters }: FlowReading, style: Style): string[] {
-  const rows = agents.map((agent) => rowOf(agent.name, [agent], letters[agent.name] ?? 0, agent));
+export function agentTable({ status: { agents }, letters }: FlowSnapshot, style: Style): string[] {
+  const rows = agents.map((agent) => statisticsRow(agent.name, [agent], letters[agent.name] ?? 0, agent));
   const head = [{ text: plural(agents.length, 'agent'), tone: 'dim' } as const, ...HEAD];
-  return table(style, numbers([head, ...rows], 1, 6), []);
+  return table(style, alignRight([head, ...rows], 1, 6), []);
 }
 
-function flowText(flow: FlowReading, style: Style): string[] {
+function flowText(flow: FlowSnapshot, style: Style): string[] {
   const { agents, whole } = flow.status;
-  const attention = attentionOfFlow(flow).map(({ what, next }) => style.paint('alarm', clean(`  ${what} (${next})`)));
+  const attention = flowAttention(flow).map(({ what, next }) => style.paint('alarm', clean(`  ${what} (${next})`)));
   const releases = agents.flatMap(({ name, release }) => {
     if (release === null) return [];
     const mark = release.state === 'rolled-back' ? 'refused' : release.state === 'promoted' ? 'landed' : 'working';
     const tone = release.state === 'rolled-back' ? 'alarm' : 'plain';
     return [
-      `  ${style.paint(tone, `${symbol(style, mark)} ${clean(name)} version ${clean(editionOf(release))}`)}  ${release.state === 'trying' ? 'canary' : release.state} since ${iso(release.since)}`,
-      `    ${style.paint('dim', clean(stateText(release)))}`,
+      `  ${style.paint(tone, `${symbol(style, mark)} ${clean(name)} version ${clean(versionLabel(release))}`)}  ${release.state === 'trying' ? 'canary' : release.state} since ${iso(release.since)}`,
+      `    ${style.paint('dim', clean(formatCanaryState(release)))}`,
     ];
   });
-  const trying = agents.find(({ release }) => release?.state === 'trying');
+  const canaryAgent = agents.find(({ release }) => release?.state === 'trying');
   const dead = Object.keys(flow.letters).length > 0;
   const next = [
-    ...(trying === undefined ? [] : [`skein flow promote ${flow.name} ${trying.name} (or rollback)`]),
+    ...(canaryAgent === undefined ? [] : [`skein flow promote ${flow.name} ${canaryAgent.name} (or rollback)`]),
     ...(dead ? [`skein dlq --run flow/${flow.name}`] : []),
   ];
   return [
-    `${style.paint('strong', clean(flow.name))}  ${stateOf(flow, style)}`,
+    `${style.paint('strong', clean(flow.name))}  ${formatFlowState(flow, style)}`,
     ...(whole.p95 === null
       ? []
       : [
           style.paint(
             'dim',
-            `  end to end: ${count(whole.done)} completed, p95 ${formatDuration(whole.p95)}${whole.slo === null ? '' : ` (target ${formatDuration(whole.slo)})`}`,
+            `  end to end: ${formatCount(whole.done)} completed, p95 ${formatDuration(whole.p95)}${whole.slo === null ? '' : ` (target ${formatDuration(whole.slo)})`}`,
           ),
         ]),
     '',

@@ -8,9 +8,9 @@ import type { Reply, Surface } from '../../shared/surface.ts';
 import { plural } from '../../shared/terminal.ts';
 
 export async function forkCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const here = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(here, flags.words[0]));
-  const forked = await here.fork(run, flags.number('at')!);
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(runs, flags.words[0]));
+  const forked = await runs.fork(run, flags.number('at')!);
   if (!forked.ok) throw new ProblemError(forked.problem);
   const { value } = forked;
   return {

@@ -2,15 +2,15 @@
 import { attemptSocket } from '../../../features/run/context/attempt-memory.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { serveMcp } from '../../mcp/index.ts';
-import { flagsOfRun } from '../../shared/calls.ts';
+import { runFlagArguments } from '../../shared/calls.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { isHomeNamed, locationOf } from '../../shared/home.ts';
+import { isHomeNamed, locationFromFlags } from '../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clusterSettings } from '../deployment.ts';
 import { exposedFleet } from '../exposed-fleet.ts';
 
 export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const runFlags = flags.on('run') ? flagsOfRun(flags) : null;
+  const runFlags = flags.on('run') ? runFlagArguments(flags) : null;
   // A project's own MCP configuration may start this command in the clone of an attempt.
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   const exposed = await exposedFleet('mcp', flags, surface);
@@ -18,7 +18,7 @@ export async function mcpCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const { client: fleet, env } = exposed.value ?? {};
   const server = await serveMcp({
     surface,
-    location: { ...locationOf(flags, surface), hasRuns: true, cluster: clusterSettings(flags, surface) },
+    location: { ...locationFromFlags(flags, surface), hasRuns: true, cluster: clusterSettings(flags, surface) },
     runFlags,
     attempt: socket,
     fleet,

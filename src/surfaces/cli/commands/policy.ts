@@ -6,7 +6,7 @@
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { StoredPolicy } from '../../../operations/index.ts';
-import { meshPlace } from '../../../platform/home-location.ts';
+import { findProjectRoot } from '../../../platform/home-location.ts';
 import type {
   ActivationReport,
   CapabilityFile,
@@ -25,9 +25,9 @@ import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surfa
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
 
-const SUBVERBS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
+const SUBCOMMANDS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
 
-interface Here extends StoredPolicy {
+interface PolicyContext extends StoredPolicy {
   readonly folder: string;
   readonly json: boolean;
   readonly flags: Parsed;
@@ -39,16 +39,16 @@ const platform = (): Promise<typeof import('../../../platform/index.ts')> => imp
 
 export async function policyCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const [subverb = 'check', word] = flags.words;
-  if (!SUBVERBS.includes(subverb)) {
-    const what = `unknown policy command "${subverb}"${hint(subverb, SUBVERBS)}`;
+  const [subcommand = 'check', argument] = flags.words;
+  if (!SUBCOMMANDS.includes(subcommand)) {
+    const what = `unknown policy command "${subcommand}"${hint(subcommand, SUBCOMMANDS)}`;
     throw failure('usage', what, 'skein policy --help');
   }
   // `check` and `test` need no state. Recorded decisions stay on the node that made them, so the subcommands that read them use
   // the local state directory.
   const isLocal =
-    ['check', 'test', 'shadow'].includes(subverb) || (subverb === 'explain' && /^(?:effect|message)\//.test(word ?? ''));
-  const create = ['check', 'test', 'activate'].includes(subverb);
+    ['check', 'test', 'shadow'].includes(subcommand) || (subcommand === 'explain' && /^(?:effect|message)\//.test(argument ?? ''));
+  const create = ['check', 'test', 'activate'].includes(subcommand);
   try {
     return await operate(
       flags,
@@ -56,10 +56,10 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
       { reach: isLocal ? 'directory' : 'database', subject: null, create },
       async (deployment) => {
         const { home } = deployment;
-        const ofCluster = home !== null && isHomeNamed(flags, surface) ? dirname(home) : meshPlace(surface.cwd);
-        const project = deployment.kind === 'directory' ? (await deployment.runs()).repository : ofCluster;
-        const folder = resolve(surface.cwd, subverb === 'explain' || word === undefined ? join(project, 'policy') : word);
-        return deployment.withPolicy((stored) => run({ ...stored, folder, json, flags, surface }, subverb, word), create);
+        const clusterProject = home !== null && isHomeNamed(flags, surface) ? dirname(home) : findProjectRoot(surface.cwd);
+        const project = deployment.kind === 'directory' ? (await deployment.runs()).repository : clusterProject;
+        const folder = resolve(surface.cwd, subcommand === 'explain' || argument === undefined ? join(project, 'policy') : argument);
+        return deployment.withPolicy((stored) => run({ ...stored, folder, json, flags, surface }, subcommand, argument), create);
       },
     );
   } catch (error) {
@@ -68,18 +68,18 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
   }
 }
 
-function run(here: Here, subverb: string, word: string | undefined): Promise<ExitCode> {
-  if (subverb === 'check') return check(here);
-  if (subverb === 'test') return test(here);
-  if (subverb === 'shadow') return shadow(here);
-  if (subverb === 'explain') return explain(here, word);
-  if (subverb === 'grant' || subverb === 'accept') return capability(here, subverb, word);
-  return change(here, subverb);
+function run(context: PolicyContext, subcommand: string, argument: string | undefined): Promise<ExitCode> {
+  if (subcommand === 'check') return check(context);
+  if (subcommand === 'test') return test(context);
+  if (subcommand === 'shadow') return shadow(context);
+  if (subcommand === 'explain') return explain(context, argument);
+  if (subcommand === 'grant' || subcommand === 'accept') return grantOrAccept(context, subcommand, argument);
+  return activateOrRollBack(context, subcommand);
 }
 
-const short = (hash: string): string => hash.slice(0, 12);
+const shortHash = (hash: string): string => hash.slice(0, 12);
 
-async function check({ folder, json, surface }: Here): Promise<ExitCode> {
+async function check({ folder, json, surface }: PolicyContext): Promise<ExitCode> {
   const { loadPolicy } = await platform();
   const { set, cases, notes } = unwrap(await loadPolicy(folder, surface.now()));
   const document = {
@@ -93,7 +93,7 @@ async function check({ folder, json, surface }: Here): Promise<ExitCode> {
     notes,
   };
   emit(surface, json, document, (style) => [
-    `${style.paint('strong', `policy ${short(set.hash)}`)}  ${plural(set.index.policies.length, 'policy', 'policies')}, ${plural(set.limits.length, 'limit', 'limits')}, ${set.contracts.length === 0 ? '' : `${plural(set.contracts.length, 'contract')}, `}${plural(cases.length, 'case')}: parsed, valid, compiled`,
+    `${style.paint('strong', `policy ${shortHash(set.hash)}`)}  ${plural(set.index.policies.length, 'policy', 'policies')}, ${plural(set.limits.length, 'limit', 'limits')}, ${set.contracts.length === 0 ? '' : `${plural(set.contracts.length, 'contract')}, `}${plural(cases.length, 'case')}: parsed, valid, compiled`,
     ...set.packs.map(
       (pack) => `  ${clean(pack.name)}  ${clean(pack.owner)}, reviewed every ${plural(pack.reviewCadenceDays, 'day', 'days')}`,
     ),
@@ -102,7 +102,7 @@ async function check({ folder, json, surface }: Here): Promise<ExitCode> {
   return 0;
 }
 
-async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
+async function test({ folder, json, flags, surface }: PolicyContext): Promise<ExitCode> {
   const { COVERAGE_MIN, loadPolicy, testPolicy } = await platform();
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
   const report = testPolicy(loaded);
@@ -127,7 +127,7 @@ async function test({ folder, json, flags, surface }: Here): Promise<ExitCode> {
   return report.failed.length === 0 && covered ? 0 : 1;
 }
 
-async function shadow({ files, folder, json, flags, surface }: Here): Promise<ExitCode> {
+async function shadow({ files, folder, json, flags, surface }: PolicyContext): Promise<ExitCode> {
   const { loadPolicy, shadowPolicy } = await platform();
   const loaded = unwrap(await loadPolicy(folder, surface.now()));
   const report = shadowPolicy(loaded, files, flags.number('last') ?? undefined);
@@ -142,22 +142,22 @@ async function shadow({ files, folder, json, flags, surface }: Here): Promise<Ex
   return 0;
 }
 
-async function change({ files, share, folder, json, flags, surface }: Here, subverb: string): Promise<ExitCode> {
+async function activateOrRollBack({ files, share, folder, json, flags, surface }: PolicyContext, subcommand: string): Promise<ExitCode> {
   const { activatePolicy, loadPolicy, rollbackPolicy } = await platform();
   const key = flags.text('key');
   if (key === null) {
     const problem: Problem = {
       kind: 'usage',
-      what: `policy ${subverb} requires a reviewer's private key`,
+      what: `policy ${subcommand} requires a reviewer's private key`,
       details: [],
-      next: `skein policy ${subverb} --key reviewer.pem`,
+      next: `skein policy ${subcommand} --key reviewer.pem`,
     };
     throw new ProblemError(problem);
   }
   const options = { key: resolve(surface.cwd, key), now: surface.now() };
   let report: Outcome<ActivationReport>;
   let notes: readonly string[] = [];
-  if (subverb === 'rollback') report = await rollbackPolicy(files, options);
+  if (subcommand === 'rollback') report = await rollbackPolicy(files, options);
   else {
     const loaded = await loadPolicy(folder, surface.now());
     if (loaded.ok) ({ notes } = loaded.value);
@@ -165,13 +165,13 @@ async function change({ files, share, folder, json, flags, surface }: Here, subv
   }
   if (!report.ok) throw new ProblemError(report.problem);
   // `share` publishes the changed files to the deployment, and returns a problem if that fails.
-  const unshared = await share();
-  if (unshared !== null) throw new ProblemError(unshared);
+  const shareProblem = await share();
+  if (shareProblem !== null) throw new ProblemError(shareProblem);
   const { policy, previous, active, signed, needed, evidence } = report.value;
-  emit(surface, json, { schema: 'skein.policy-change.v1', change: subverb, ...report.value, notes }, (style) => [
+  emit(surface, json, { schema: 'skein.policy-change.v1', change: subcommand, ...report.value, notes }, (style) => [
     active
-      ? `${style.paint('strong', `policy ${short(policy)}`)} is active${previous === null ? '' : `, replacing ${short(previous)}`}`
-      : `${style.paint('strong', `policy ${short(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
+      ? `${style.paint('strong', `policy ${shortHash(policy)}`)} is active${previous === null ? '' : `, replacing ${shortHash(previous)}`}`
+      : `${style.paint('strong', `policy ${shortHash(policy)}`)} is proposed: ${signed.length} of ${needed} signatures`,
     `signed by ${clean(signed.join(', '))}`,
     ...notes.map((note) => style.paint('conflict', clean(note))),
     ...(evidence === null
@@ -189,33 +189,33 @@ async function change({ files, share, folder, json, flags, surface }: Here, subv
   return active ? 0 : 3;
 }
 
-async function capability(here: Here, subverb: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
-  const { files, flags, json, surface } = here;
-  const { acceptCapability, grantCapability, reviewersInForce } = await platform();
-  const wrong = (what: string): Error => failure('usage', what, 'skein policy --help');
+async function grantOrAccept(context: PolicyContext, subcommand: 'grant' | 'accept', file: string | undefined): Promise<ExitCode> {
+  const { files, flags, json, surface } = context;
+  const { acceptCapability, grantCapability, activeReviewers } = await platform();
+  const usageError = (what: string): Error => failure('usage', what, 'skein policy --help');
   const [key, to, principal] = ['key', 'to', 'as'].map((name) => flags.text(name));
-  if (key == null || (subverb === 'grant' ? to : principal) == null)
-    throw wrong(`policy ${subverb} needs --key FILE and ${subverb === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
+  if (key == null || (subcommand === 'grant' ? to : principal) == null)
+    throw usageError(`policy ${subcommand} needs --key FILE and ${subcommand === 'grant' ? '--to KEY' : '--as PRINCIPAL'}`);
   const given = file === undefined ? null : await readCapability(resolve(surface.cwd, file));
-  if (given === 'none' || (subverb === 'accept' && given === null))
-    throw wrong(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
-  const authorities = unwrap(reviewersInForce(files));
+  if (given === 'none' || (subcommand === 'accept' && given === null))
+    throw usageError(`${file === undefined ? 'policy accept requires' : `${file} is not`} a capability file`);
+  const authorities = unwrap(activeReviewers(files));
   const common = { key: resolve(surface.cwd, key), authorities, now: surface.now() };
-  if (subverb === 'accept') {
+  if (subcommand === 'accept') {
     const accepted = unwrap(acceptCapability(files, given!, { ...common, principal: principal! }));
-    const unshared = await here.share();
-    if (unshared !== null) throw new ProblemError(unshared);
+    const shareProblem = await context.share();
+    if (shareProblem !== null) throw new ProblemError(shareProblem);
     const { id, expires } = accepted;
     emit(surface, json, { schema: 'skein.capability-accepted.v1', id, principal, expires: iso(expires) }, () => [
-      `${clean(principal!)} holds capability ${short(id)} until ${iso(expires)}`,
+      `${clean(principal!)} holds capability ${shortHash(id)} until ${iso(expires)}`,
     ]);
     return 0;
   }
-  const limits = limitsOf(flags.all('limit'));
-  if (limits === null) throw wrong('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
+  const limits = parseLimits(flags.all('limit'));
+  if (limits === null) throw usageError('--limit takes FIELD=N with at most four decimal places, such as size=2.5');
   const [actions, resources] = [flags.all('action'), flags.all('resource')];
   if (actions.length === 0 || resources.length === 0)
-    throw wrong('a capability requires at least one --action and one --resource');
+    throw usageError('a capability requires at least one --action and one --resource');
   const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
   const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: given }));
@@ -234,7 +234,7 @@ async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
 }
 
 /** Parses `FIELD=N` limits into integers in ten-thousandths. Returns null if one is malformed. */
-function limitsOf(texts: readonly string[]): Record<string, number> | null {
+function parseLimits(texts: readonly string[]): Record<string, number> | null {
   const limits: Record<string, number> = {};
   for (const text of texts) {
     const [, field, units, part = ''] = /^([a-z_]{1,64})=(\d{1,11})(?:\.(\d{1,4}))?$/.exec(text) ?? [];
@@ -244,43 +244,43 @@ function limitsOf(texts: readonly string[]): Record<string, number> | null {
   return limits;
 }
 
-async function explain({ files, folder, json, surface }: Here, word: string | undefined): Promise<ExitCode> {
-  const { decidedCase, explainCases, policyState } = await platform();
-  if (word === undefined) {
+async function explain({ files, folder, json, surface }: PolicyContext, argument: string | undefined): Promise<ExitCode> {
+  const { findDecidedCase, explainCases, policyState } = await platform();
+  if (argument === undefined) {
     const { active, previous, changes } = unwrap(policyState(files));
     const history = changes.map(({ record: { kind, policy, evidence, at }, entry, by }) => {
       return { entry, at: iso(at), kind, policy, by, evidence };
     });
     emit(surface, json, { schema: 'skein.policy-state.v1', active, previous, history }, (style) => [
-      active === null ? 'no policy is active' : `${style.paint('strong', `policy ${short(active)}`)} is active`,
+      active === null ? 'no policy is active' : `${style.paint('strong', `policy ${shortHash(active)}`)} is active`,
       ...history.map(
         ({ entry, at, kind, policy, by }) =>
-          `  ${style.paint('dim', `entry ${entry}  ${at}`)}  ${kind === 'activate' ? 'activated' : 'rolled back to'} ${short(policy)} by ${clean(by.join(', '))}`,
+          `  ${style.paint('dim', `entry ${entry}  ${at}`)}  ${kind === 'activate' ? 'activated' : 'rolled back to'} ${shortHash(policy)} by ${clean(by.join(', '))}`,
       ),
-      ...(previous === null ? [] : [`previous policy: ${short(previous)} (skein policy rollback restores it)`]),
+      ...(previous === null ? [] : [`previous policy: ${shortHash(previous)} (skein policy rollback restores it)`]),
     ]);
     return 0;
   }
-  const decided = decidedCase(files, word);
-  const cases = unwrap(decided === null ? await casesIn(word, surface) : { ok: true as const, value: [decided.deed] });
+  const decided = findDecidedCase(files, argument);
+  const cases = unwrap(decided === null ? await readTestCases(argument, surface) : { ok: true as const, value: [decided.deed] });
   const explained = unwrap(await explainCases(files, folder, cases, surface.now(), decided?.policy));
   emit(surface, json, { schema: 'skein.policy-explain.v1', ...explained }, (style) => [
-    style.paint('dim', `policy ${short(explained.policy)}, ${explained.inForce ? 'active' : 'not active'}`),
-    ...explained.decisions.flatMap((each) => sentences(each, style)),
+    style.paint('dim', `policy ${shortHash(explained.policy)}, ${explained.inForce ? 'active' : 'not active'}`),
+    ...explained.decisions.flatMap((each) => decisionLines(each, style)),
   ]);
   return 0;
 }
 
-async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
+async function readTestCases(file: string, surface: Surface): Promise<Outcome<readonly PolicyCase[]>> {
   const { readCases } = await platform();
-  const wrong = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
+  const failed = (kind: Problem['kind'], what: string, details: readonly string[], next: string): Outcome<never> => {
     return { ok: false, problem: { kind, what, details, next } };
   };
   try {
     const json = JSON.parse(await readFile(resolve(surface.cwd, file), 'utf8')) as unknown;
     const read = readCases([{ file, json }], surface.now());
     if (read.ok) return { ok: true, value: read.cases };
-    return wrong(
+    return failed(
       'usage',
       `${file} has no valid test cases`,
       read.problems,
@@ -288,9 +288,9 @@ async function casesIn(file: string, surface: Surface): Promise<Outcome<readonly
     );
   } catch (error) {
     if (/^(effect|message)\//.test(file))
-      return wrong('missing', `decision ${file} was not found: only recent decisions are kept`, [], 'skein policy explain');
+      return failed('missing', `decision ${file} was not found: only recent decisions are kept`, [], 'skein policy explain');
     const next = 'pass a JSON file of test cases, like those in policy/tests';
-    return wrong('missing', `${file} cannot be read: ${(error as Error).message}`, [], next);
+    return failed('missing', `${file} cannot be read: ${(error as Error).message}`, [], next);
   }
 }
 
@@ -305,7 +305,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 type Explained = PolicyExplanation['decisions'][number];
 
-function sentences({ name, verdict, reason, policies, errors, trims, halt }: Explained, style: Style): readonly string[] {
+function decisionLines({ name, verdict, reason, policies, errors, trims, halt }: Explained, style: Style): readonly string[] {
   return [
     `${style.paint(verdict === 'deny' ? 'alarm' : 'strong', `${verdict} ${reason}`)}  ${clean(name)}`,
     ...policies.map(({ id, text }) => `  ${clean(id)}: ${clean(text.replaceAll(/\s+/g, ' '))}`),

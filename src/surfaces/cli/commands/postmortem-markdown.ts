@@ -24,7 +24,7 @@ export function formatPostmortem(subject: string | null, postmortem: Postmortem)
   const unread = ledgers.reduce((sum, { unreadable }) => sum + unreadable, 0);
   const gap = `**This account may be incomplete:** ${plural(unread, 'entry is', 'entries are')} pruned, erased or encrypted.`;
   return [
-    `# Post-mortem${subject === null ? '' : `: ${/^\d+$/.test(subject) ? 'run ' : ''}${text(subject)}`}`,
+    `# Post-mortem${subject === null ? '' : `: ${/^\d+$/.test(subject) ? 'run ' : ''}${escapeMarkdown(subject)}`}`,
     '',
     period === null
       ? 'The ledgers have no readable entry in this period.'
@@ -65,7 +65,7 @@ function formatHalt(halt: HaltAccount): readonly string[] {
   const order = `${by} ordered ${level} for ${scope === 'global' ? 'everything' : scope}${reason === '' ? '' : ` ("${reason}")`}`;
   const lead = formatDuration(Math.max(0, orderedAt - (before?.first.at ?? orderedAt)));
   return [
-    `- At ${iso(orderedAt)}, ${text(order)} (${cite(applied)}).`,
+    `- At ${iso(orderedAt)}, ${escapeMarkdown(order)} (${cite(applied)}).`,
     ...(before === null
       ? []
       : [`- Failures, denials and dead letters before it: ${before.count}, the first ${lead} earlier (${citeRange(before)}).`]),
@@ -73,7 +73,7 @@ function formatHalt(halt: HaltAccount): readonly string[] {
     ...(during === null ? [] : [`- Work completed before it was lifted: ${during.count} (${citeRange(during)}).`]),
     lifted === null
       ? `- No entry records that it was lifted. A host that is not running does not record that: see \`skein explain ${halt.id}\`.`
-      : `- ${text(lifted.by)} lifted it after ${formatDuration(lifted.afterMs)} (${cite(lifted)}).`,
+      : `- ${escapeMarkdown(lifted.by)} lifted it after ${formatDuration(lifted.afterMs)} (${cite(lifted)}).`,
     recovered === null || timeToRecoverMs === null
       ? '- **Time to recover: unknown.** No entry shows work that was completed after it ended.'
       : `- **Time to recover: ${formatDuration(timeToRecoverMs)}**, from the order until work was completed again (${cite(recovered)}).`,
@@ -87,7 +87,7 @@ function formatTimeline({ timeline, omitted }: Postmortem): readonly string[] {
       row.count === 1
         ? ''
         : ` (and ${row.count - 1} more of this kind in the next ${formatDuration(row.last.at - row.first.at)})`;
-    return [iso(row.first.at), row.kind, text(row.text) + more, citeRange(row)];
+    return [iso(row.first.at), row.kind, escapeMarkdown(row.text) + more, citeRange(row)];
   });
   const rest = `${plural(omitted, 'later event')} did not fit, and ${omitted === 1 ? 'is' : 'are'} counted under Impact. Narrow the period with \`--since\` and \`--until\`.`;
   return section('Timeline', [...table(['Time', 'Kind', 'Event', 'Entries'], rows), ...(omitted === 0 ? [] : ['', rest])]);
@@ -95,15 +95,15 @@ function formatTimeline({ timeline, omitted }: Postmortem): readonly string[] {
 
 function formatEvidence({ ledgers, findings }: Postmortem): readonly string[] {
   const rows = ledgers.map(({ name, entries, witnessed, unreadable, finding }) => [
-    text(name),
+    escapeMarkdown(name),
     String(entries),
     String(witnessed),
     String(unreadable),
-    finding === null ? 'passed' : `**failed:** ${text(finding)}`,
+    finding === null ? 'passed' : `**failed:** ${escapeMarkdown(finding)}`,
   ]);
   return section('Evidence', [
     ...table(['Ledger', 'Entries', 'Countersigned', 'Pruned, erased or encrypted', 'Verification'], rows),
-    ...findings.flatMap((finding) => ['', `**Failed:** ${text(finding)}`]),
+    ...findings.flatMap((finding) => ['', `**Failed:** ${escapeMarkdown(finding)}`]),
     '',
     'To prove the entry `LEDGER#N`, run `skein verify LEDGER --proof N`.',
   ]);
@@ -126,6 +126,6 @@ function cite({ ledger, entry }: Citation): string {
 }
 
 /** Escapes the characters that Markdown would interpret, including list and heading markers at the start. */
-function text(recorded: string): string {
+function escapeMarkdown(recorded: string): string {
   return clean(recorded).replaceAll(/[\\`*_[\]<>|&~$]|^[#+=-]|(?<=^\d+)[.)]/g, '\\$&');
 }

@@ -5,7 +5,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import { type ExitCode, type Surface, wantsJson, type Reply, conclude } from '../../shared/surface.ts';
 import { operateOnHistory } from '../deployment.ts';
-import { periodOf } from '../period.ts';
+import { readPeriod } from '../period.ts';
 import { formatPostmortem } from './postmortem-markdown.ts';
 
 const EXAMPLE = 'skein postmortem --since 2h --markdown';
@@ -16,14 +16,14 @@ export function postmortemCommand(flags: Parsed, surface: Surface): Promise<Exit
 }
 
 async function postmortem(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [named, period] = [flags.words[0] ?? null, unwrap(periodOf(flags, surface.now(), EXAMPLE))];
+  const [named, period] = [flags.words[0] ?? null, unwrap(readPeriod(flags, surface.now(), EXAMPLE))];
   return operateOnHistory(flags, surface, ledgerTarget(named), async (deployment) => {
-    const written = await deployment.postmortem(named, period);
+    const report = await deployment.postmortem(named, period);
     const subject = named ?? (deployment.kind === 'postgres' ? (await deployment.link()).fleet.name : null);
-    const timed = JSON.stringify(written, (key, value: unknown) =>
+    const jsonWithIsoTimes = JSON.stringify(report, (key, value: unknown) =>
       (key === 'at' || key === 'orderedAt') && typeof value === 'number' ? iso(value) : value,
     );
-    const document = { schema: 'skein.postmortem.v1', subject, ...(JSON.parse(timed) as object) };
-    return { document, text: () => formatPostmortem(subject, written), exit: written.verified ? 0 : 1 };
+    const document = { schema: 'skein.postmortem.v1', subject, ...(JSON.parse(jsonWithIsoTimes) as object) };
+    return { document, text: () => formatPostmortem(subject, report), exit: report.verified ? 0 : 1 };
   });
 }

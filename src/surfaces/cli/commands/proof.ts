@@ -1,7 +1,7 @@
 /** `skein proof`: exports the history of one message for an auditor, or checks such an export. */
-import { copyJson, type Json, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
-import { isAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
+import { matchesAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -9,19 +9,19 @@ import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
-import { periodOf } from '../period.ts';
-import { textOf } from './verify-output.ts';
+import { readPeriod } from '../period.ts';
+import { readFileOrObject } from './verify-output.ts';
 
-const VERBS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
+const ACTION_LABELS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
 
 export async function proofCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [id, file] = [flags.words[0], flags.text('check')];
   if ((id === undefined) === (file === null))
     throw failure('usage', 'skein proof takes either the id of a message or --check FILE', 'skein help proof');
   const sender = flags.text('sender');
-  const answer = answerIn(flags);
-  const period = unwrap(periodOf(flags, surface.now(), 'skein help proof'));
-  if (id === undefined) return check((await textOf(surface, file))!, await textOf(surface, flags.text('keys')), sender, answer);
+  const answer = readExpectedAnswer(flags);
+  const period = unwrap(readPeriod(flags, surface.now(), 'skein help proof'));
+  if (id === undefined) return checkProof((await readFileOrObject(surface, file))!, await readFileOrObject(surface, flags.text('keys')), sender, answer);
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id, period),
   ).catch((error: unknown) => {
@@ -32,20 +32,20 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
   return proof.missing.length === 0 ? 0 : 1;
 }
 
-function answerIn(flags: Parsed): Json | undefined {
+function readExpectedAnswer(flags: Parsed): Json | undefined {
   const text = flags.text('answer');
   if (text === null) return undefined;
   try {
     return copyJson(JSON.parse(text), 'the value');
   } catch (error) {
-    throw failure('usage', `--answer is not JSON: ${messageOf(error)}`, `write a string as '"yes"'`);
+    throw failure('usage', `--answer is not JSON: ${errorMessage(error)}`, `write a string as '"yes"'`);
   }
 }
 
-function check(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
+function checkProof(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
   const verdict = checkMessageProof(proof, keys);
   const own = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
-  const sent = own.filter((one) => answer === undefined || isAnswer(one, answer));
+  const sent = own.filter((one) => answer === undefined || matchesAnswer(one, answer));
   const lacksSender = sender !== null && sent.length === 0;
   const text: Reply['text'] = (style) => {
     if (!verdict.sound) return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];
@@ -61,7 +61,7 @@ function check(proof: string, keys: string | null, sender: string | null, answer
           `${iso(time)}  ${clean(`${kind}  ${key === null ? '' : `${key}  `}${JSON.stringify(value)}`)}`,
       ),
       ...sent.flatMap(({ time, agent, kind, id, type, data, signedBy }) => [
-        `${iso(time)}  ${clean(`${agent} ${VERBS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
+        `${iso(time)}  ${clean(`${agent} ${ACTION_LABELS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
         style.paint('dim', `  its host signed with ${clean(signedBy)}`),
       ]),
       ...ignored,

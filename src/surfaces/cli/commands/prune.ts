@@ -28,13 +28,13 @@ export async function pruneCommand(flags: Parsed, surface: Surface): Promise<Rep
         ? ['there is no host to prune; `skein runs prune` removes old runs']
         : [
             `history before ${iso(before)}${dryRun ? '; a dry run deletes nothing' : ''}`,
-            ...hosts.flatMap((one) => linesOf(one, dryRun, style)),
+            ...hosts.flatMap((one) => prunedHostLines(one, dryRun, style)),
           ],
     exit: hosts.some(({ error }) => error !== null) ? 1 : 0,
   };
 }
 
-function linesOf(host: PrunedHost, dryRun: boolean, style: Style): readonly string[] {
+function prunedHostLines(host: PrunedHost, dryRun: boolean, style: Style): readonly string[] {
   const { name, entries, commits, blobs, freedBytes, keptOpen, keptDamaged, note, error } = host;
   const counts = `${plural(entries, 'ledger entry', 'ledger entries')}, ${plural(commits, 'journaled commit')} and ${plural(blobs, 'blob')}`;
   const done = dryRun ? `would prune ${counts}, about ${bytes(freedBytes)}` : `pruned ${counts}, and freed ${bytes(freedBytes)}`;

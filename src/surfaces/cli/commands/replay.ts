@@ -9,10 +9,10 @@ import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
 export async function replayCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const here = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(here, flags.words[0]));
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(runs, flags.words[0]));
   // `lives` counts the run's sessions, which the JSON document calls `sittings`.
-  const { same, lives, commits, inputs, entries, divergence, earlierVersion = false } = unwrap(await here.replay(run));
+  const { same, lives, commits, inputs, entries, divergence, earlierVersion = false } = unwrap(await runs.replay(run));
   const document = {
     schema: 'skein.replay.v1',
     run,

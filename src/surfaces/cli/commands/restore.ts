@@ -1,30 +1,30 @@
 /** `skein restore`: restores a backup from a file or an S3 object, either completely or not at all. */
 import { resolve } from 'node:path';
 import type { RestoreReport } from '../../../operations/backup/restore.ts';
-import { downloading, isObjectUrl } from '../../../operations/object-storage.ts';
+import { downloadViaFile, isObjectUrl } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
-import { backupKey, stepsOn } from '../steps.ts';
+import { backupPassphrase, stepProgress } from '../steps.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
 export async function restoreCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [name] = flags.words;
   if (name === undefined) throw failure('usage', 'skein restore requires a backup file', 'skein restore FILE');
-  const passphrase = backupKey(surface, flags.on('keys'));
+  const passphrase = backupPassphrase(surface, flags.on('keys'));
   if (passphrase === undefined)
     throw failure(
       'usage',
       '--keys decrypts the private keys with SKEIN_BACKUP_KEY, which is not set',
       'set SKEIN_BACKUP_KEY to the passphrase of the backup',
     );
-  const steps = stepsOn(surface, 'restore');
+  const steps = stepProgress(surface, 'restore');
   const options = { replace: flags.on('replace'), passphrase, onStep: steps.onStep };
   const target = { reach: 'database', subject: null, withoutRuns: true, create: true } as const;
   const read = (file: string): Promise<RestoreReport> =>
     operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file })).finally(() => steps.end());
-  const restored = await (isObjectUrl(name) ? downloading(name, read) : read(resolve(surface.cwd, name)));
+  const restored = await (isObjectUrl(name) ? downloadViaFile(name, read) : read(resolve(surface.cwd, name)));
   // `left` lists what the backup lacks, and `before` is where the replaced state was moved. `unerased` lists earlier user
   // erasures that could not be applied again.
   const { at, repository, ledgers, left, keys, before, unerased = [] } = restored;

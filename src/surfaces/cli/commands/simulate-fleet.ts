@@ -1,7 +1,7 @@
 /** `skein simulate fleet.ts`: runs the user's fleet in virtual time, and compares runs under faults with one that has none. */
 import { resolve } from 'node:path';
 import { compareUnderFaults, type Comparison } from '../../../features/fleet/testing/compare.ts';
-import { messageOf, shellWord } from '../../../core/kernel/index.ts';
+import { errorMessage, shellWord } from '../../../core/kernel/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
@@ -11,7 +11,7 @@ import { sampleInputs } from '../fleet/sample-inputs.ts';
 
 const BUILT_IN_ONLY = ['hosts', 'agents', 'storm', 'without', 'only', 'codec', 'trace'];
 const SHOWN_MAX = 5;
-const CAUSE = 'every run starts empty, so a clock, a random number or an outside call makes runs differ, also inside a step';
+const NONDETERMINISM_HINT = 'every run starts empty, so a clock, a random number or an outside call makes runs differ, also inside a step';
 const HELP = 'skein help simulate';
 
 export async function simulateUserFleet(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -32,17 +32,17 @@ export async function simulateUserFleet(flags: Parsed, surface: Surface): Promis
   try {
     result = await compareUnderFaults(loaded, inputs, numbers);
   } catch (error) {
-    throw failure('refused', messageOf(error), HELP);
+    throw failure('refused', errorMessage(error), HELP);
   }
   const source = inputFile === null ? `--messages ${numbers.messages}` : `--input ${shellWord(inputFile)}`;
-  const again = (seed: number): string => `skein simulate ${shellWord(file)} ${source} --seed ${seed} --seeds 1`;
-  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.name, ...result }, () => describe(result, again));
+  const reproductionCommand = (seed: number): string => `skein simulate ${shellWord(file)} ${source} --seed ${seed} --seeds 1`;
+  emit(surface, json, { schema: 'skein.fleet-simulation.v1', fleet: loaded.name, ...result }, () => describe(result, reproductionCommand));
   return result.failures.length === 0 && result.expected.deadLetters.length === 0 ? 0 : 1;
 }
 
 function describe(
   { inputs, expected, seeds, crashes, duplicates, failures }: Comparison,
-  again: (seed: number) => string,
+  reproductionCommand: (seed: number) => string,
 ): string[] {
   const listed = (lines: readonly string[]): string[] => [
     ...lines.slice(0, SHOWN_MAX).map((line) => `  ${clean(line)}`),
@@ -61,6 +61,6 @@ function describe(
     `without faults: ${plural(inputs, 'input')} gave ${counts.join(', ')}${waiting === 0 ? '' : `, and ${waiting} still waiting`}`,
     ...listed(deadLetters),
     `with faults (${faults}): ${first === undefined ? 'the same results every time' : `${plural(failures.length, 'seed')} ended differently`}`,
-    ...(first === undefined ? [] : [...listed(first.differences), CAUSE, `next: ${again(first.seed)}`]),
+    ...(first === undefined ? [] : [...listed(first.differences), NONDETERMINISM_HINT, `next: ${reproductionCommand(first.seed)}`]),
   ];
 }

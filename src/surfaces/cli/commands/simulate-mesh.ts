@@ -9,13 +9,13 @@ import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surfa
 import { clean, plural } from '../../shared/terminal.ts';
 
 const DEFAULTS = { agents: 30_000, operations: 6, 'warm-up': 12 } as const;
-const FOREIGN = ['seeds', 'input', 'messages', 'hosts', 'storm', 'without', 'only', 'codec', 'trace'];
+const INAPPLICABLE_FLAGS = ['seeds', 'input', 'messages', 'hosts', 'storm', 'without', 'only', 'codec', 'trace'];
 const NOTE = 'These figures come from a model of latency and failures in virtual time, not from real agents or a real network.';
 
-export async function simulateMeshVerb(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function simulateMeshCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const foreign = FOREIGN.find((name) => flags.text(name) !== null || flags.on(name));
-  if (foreign !== undefined) throw failure('usage', `--${foreign} does not apply to skein simulate mesh`, 'skein help simulate');
+  const inapplicable = INAPPLICABLE_FLAGS.find((name) => flags.text(name) !== null || flags.on(name));
+  if (inapplicable !== undefined) throw failure('usage', `--${inapplicable} does not apply to skein simulate mesh`, 'skein help simulate');
   const number = (name: keyof typeof DEFAULTS): number => flags.number(name) ?? DEFAULTS[name];
   const [seed, protocol, warmUp] = [flags.text('seed') ?? '1', flags.on('protocol'), number('warm-up')];
   const total = warmUp + number('operations');
@@ -37,8 +37,8 @@ export async function simulateMeshVerb(flags: Parsed, surface: Surface): Promise
   });
   const { agents, windowMs, operations } = result;
   const document = { schema: 'skein.mesh-simulation.v1', synthetic: true, note: NOTE, seed, protocol, warmUp, ...result };
-  const shares = (of: (operation: SimulatedOperation) => number): number[] =>
-    operations.map((operation) => of(operation) / Math.max(1, operation.invited)).toSorted((a, b) => a - b);
+  const shares = (select: (operation: SimulatedOperation) => number): number[] =>
+    operations.map((operation) => select(operation) / Math.max(1, operation.invited)).toSorted((a, b) => a - b);
   const row = (label: string, sorted: readonly number[]): string => {
     const median = (sorted[(sorted.length - 1) >> 1]! + sorted[sorted.length >> 1]!) / 2;
     return `  ${label.padEnd(34)}median ${percent(median)}, range ${percent(sorted[0]!)} to ${percent(sorted.at(-1)!)}`;

@@ -16,20 +16,20 @@ interface Failed extends SimulatedSeed {
 }
 
 export async function simulateCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshVerb(flags, surface);
+  if (flags.words[0] === 'mesh') return (await import('./simulate-mesh.ts')).simulateMeshCommand(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
-  const ofMesh = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
-  if (ofMesh !== undefined) throw failure('usage', `--${ofMesh} is for a mesh`, 'skein simulate mesh');
+  const meshOnlyFlag = ['operations', 'warm-up', 'protocol'].find((name) => flags.text(name) !== null || flags.on(name));
+  if (meshOnlyFlag !== undefined) throw failure('usage', `--${meshOnlyFlag} is for a mesh`, 'skein simulate mesh');
   if (flags.words.length > 0) return (await import('./simulate-fleet.ts')).simulateUserFleet(flags, surface);
   const { simulateSeed, shrinkSeed, SIMULATION, simulatedCode, simulationCrypto } =
     await import('../../../features/simulate/index.ts');
   const { checkers } = SIMULATION;
   const [seeds, trace] = [flags.number('seeds') ?? 1, flags.on('trace')];
   const request = readRequest(flags, seeds);
-  const most = request.only === undefined ? 0 : SIMULATION.incidents(request);
-  const beyond = request.only?.find((index) => index >= most);
-  if (beyond !== undefined) {
-    const what = `--only ${beyond} is out of range: seed ${request.seed} has ${plural(most, 'incident')}, numbered from 0`;
+  const incidentCount = request.only === undefined ? 0 : SIMULATION.incidents(request);
+  const outOfRange = request.only?.find((index) => index >= incidentCount);
+  if (outOfRange !== undefined) {
+    const what = `--only ${outOfRange} is out of range: seed ${request.seed} has ${plural(incidentCount, 'incident')}, numbered from 0`;
     throw failure('usage', what, `skein simulate --seed ${request.seed}`);
   }
   const crypto = await simulationCrypto();
@@ -70,33 +70,33 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
     runs,
     seed: shown.seed,
     hash: shown.result.hash,
-    options: { ...shown.options, incidents: happening(shown.options) },
+    options: { ...shown.options, incidents: enabledIncidents(shown.options) },
     violations: shown.result.violations,
-    shrunk: failed === null ? null : { ...shrunkOf(failed.shrunk) },
+    shrunk: failed === null ? null : { ...shrunkDocument(failed.shrunk) },
     ...(trace ? { trace: shown.result.trace } : {}),
   };
   emit(surface, json, document, (style) =>
-    lines(style, shown, failed, { build, seeds, failures, events, hash: hashOfAll, checkers, trace }),
+    reportLines(style, shown, failed, { build, seeds, failures, events, hash: hashOfAll, checkers, trace }),
   );
   return failures === 0 ? 0 : 1;
 }
 
 /** The incidents (scheduled faults) that are enabled, each with its index for `--only`. A disabled one has a negative time. */
-function happening({ incidents }: SimulatedSeed['options']): readonly { readonly index: number }[] {
+function enabledIncidents({ incidents }: SimulatedSeed['options']): readonly { readonly index: number }[] {
   return incidents.map((incident, index) => ({ index, ...incident })).filter(({ at }) => at >= 0);
 }
 
-function shrunkOf({ command, options, result, runs }: SimulatedFailure): object {
+function shrunkDocument({ command, options, result, runs }: SimulatedFailure): object {
   return {
     command,
     runs,
     hash: result.hash,
-    options: { ...options, incidents: happening(options) },
+    options: { ...options, incidents: enabledIncidents(options) },
     violations: result.violations,
   };
 }
 
-function lines(
+function reportLines(
   style: Style,
   { seed, options, result }: SimulatedSeed,
   failed: Failed | null,
@@ -112,20 +112,20 @@ function lines(
 ): readonly string[] {
   const { faults, incidents: _incidents, clocks, seed: _, ...sizes } = options;
   const { skein, code, node, platform } = all.build;
-  const told = Object.entries(sizes).map(([name, value]) => `${name} ${JSON.stringify(value)}`);
-  const drawn = Object.entries(faults).filter(([, value]) => value !== 0 && value !== false);
+  const sizeLines = Object.entries(sizes).map(([name, value]) => `${name} ${JSON.stringify(value)}`);
+  const activeFaults = Object.entries(faults).filter(([, value]) => value !== 0 && value !== false);
   const build = `  ${style.paint('dim', `build skein ${skein} (code ${code}), node ${node}, ${platform}`)}`;
-  const sum = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
-  if (all.seeds > 1 && failed === null && !all.trace) return [sum, build]; // `--seed` prints the details of a single seed
+  const summary = `${style.paint(failed === null ? 'dim' : 'alarm', symbol(style, failed === null ? 'landed' : 'refused'))} ${plural(all.seeds, 'seed')}, ${all.failures} failed, ${plural(all.events, 'event')}, combined hash ${all.hash}`;
+  if (all.seeds > 1 && failed === null && !all.trace) return [summary, build]; // `--seed` prints the details of a single seed
   return [
     ...(all.trace ? [...result.trace, ''] : []),
-    sum,
+    summary,
     `seed ${seed}  hash ${result.hash}  ${plural(result.events, 'event')} in ${(result.endedAt / 1000).toFixed(1)} simulated s, ${plural(result.crashes, 'crash', 'crashes')} in addition to the incidents`,
     build,
-    ...told.map((line) => `  ${style.paint('dim', line)}`),
+    ...sizeLines.map((line) => `  ${style.paint('dim', line)}`),
     `  ${style.paint('dim', `clocks ${clocks.map(({ offset, ppm }) => `${offset} ms ${ppm} ppm`).join(', ')}`)}`,
-    `  ${style.paint('dim', `faults ${drawn.length === 0 ? 'none' : drawn.map(([name, value]) => `${name} ${String(value)}`).join(', ')}`)}`,
-    ...happening(options).map(
+    `  ${style.paint('dim', `faults ${activeFaults.length === 0 ? 'none' : activeFaults.map(([name, value]) => `${name} ${String(value)}`).join(', ')}`)}`,
+    ...enabledIncidents(options).map(
       ({ index, ...incident }) => `  ${style.paint('dim', `incident ${index} ${JSON.stringify(incident)}`)}`,
     ),
     ...result.violations.map(
@@ -139,13 +139,13 @@ function lines(
 }
 
 function readRequest(flags: Parsed, seeds: number): FleetRequest {
-  const wrong = (what: string): Error => failure('usage', what, 'skein help simulate');
+  const usageError = (what: string): Error => failure('usage', what, 'skein help simulate');
   const misplaced = ['input', 'messages'].find((name) => flags.text(name) !== null);
-  if (misplaced !== undefined) throw wrong(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
+  if (misplaced !== undefined) throw usageError(`--${misplaced} needs a fleet file, as in skein simulate fleet.ts`);
   const seed = flags.text('seed') ?? '1';
-  if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) throw wrong(`--seeds needs a numeric --seed to count from, got "${seed}"`);
+  if (seeds > 1 && !/^[0-9]{1,9}$/.test(seed)) throw usageError(`--seeds needs a numeric --seed to count from, got "${seed}"`);
   const [without, only] = [flags.value<FaultClass[]>('without') ?? [], flags.value<number[]>('only')];
-  if (seeds > 1 && only !== null && only.length > 0) throw wrong('--only applies to a single seed: remove --seeds');
+  if (seeds > 1 && only !== null && only.length > 0) throw usageError('--only applies to a single seed: remove --seeds');
   const [hosts, agents, storm] = [flags.number('hosts'), flags.number('agents'), flags.number('storm')];
   return {
     seed,

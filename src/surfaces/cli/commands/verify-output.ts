@@ -23,8 +23,8 @@ export function isLedgerSound({ findings }: LedgerReport): boolean {
  * JSON.
  */
 export async function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const [away] = verified.of === 'cluster' ? verified.report.unreached : [];
-  if (away !== undefined) throw failure('missing', away.problem, 'skein doctor');
+  const [unreachable] = verified.of === 'cluster' ? verified.report.unreached : [];
+  if (unreachable !== undefined) throw failure('missing', unreachable.problem, 'skein doctor');
   const [run, sound] = 'name' in verified ? [verified.name, isLedgerSound(verified.report)] : ['--all', verified.report.sound];
   const { checkpoint } = verified.report;
   if (!sound || checkpoint === null) {
@@ -53,7 +53,7 @@ export async function printProof(
   return 0;
 }
 
-export async function textOf(surface: Surface, file: string | null): Promise<string | null> {
+export async function readFileOrObject(surface: Surface, file: string | null): Promise<string | null> {
   if (file !== null && isObjectUrl(file)) return getObject(file, readBody);
   try {
     return file === null ? null : readText(resolve(surface.cwd, file));

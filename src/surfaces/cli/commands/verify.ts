@@ -12,14 +12,14 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
-import { printCheckpoint, printProof, textOf, isLedgerSound } from './verify-output.ts';
+import { printCheckpoint, printProof, readFileOrObject, isLedgerSound } from './verify-output.ts';
 
 export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
-    const [against, keys] = [await textOf(surface, flags.text('against')), await textOf(surface, flags.text('keys'))];
+    const [against, keys] = [await readFileOrObject(surface, flags.text('against')), await readFileOrObject(surface, flags.text('keys'))];
     const verified = await deployment.verify({ ledger, all, against, keys });
     if (flags.on('checkpoint')) return printCheckpoint(verified, flags, surface);
     const text: Reply['text'] = (style) => {
@@ -34,23 +34,23 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
 
 function ledgerText(name: string, report: LedgerReport, style: Style): string[] {
   const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings, journal } = report;
-  const wrong = findings.some(({ problem }) => problem === 'record')
+  const mismatch = findings.some(({ problem }) => problem === 'record')
     ? 'the stored records do not match the ledger'
     : 'stored files were changed or are missing';
   return [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered`
-      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? wrong : 'the ledger was changed'}`),
+      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? mismatch : 'the ledger was changed'}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
     signed === 0 ? 'no entries are signed yet' : `signed up to entry ${signed - 1}`,
     ...(witnessed === null
       ? []
-      : [`countersigned up to entry ${witnessed.size - 1} by ${clean(witnessed.by)} at ${day(witnessed.at)}`]),
+      : [`countersigned up to entry ${witnessed.size - 1} by ${clean(witnessed.by)} at ${formatTime(witnessed.at)}`]),
     ...keys.map(
       ({ member, id, from, until, revokedFrom }) =>
-        `key ${id.slice(0, 8)} of ${clean(member)}  from ${day(from)}${until === null ? '' : ` until ${day(until)}`}` +
-        (revokedFrom === null ? '' : style.paint('alarm', `, revoked as of ${day(revokedFrom)}`)),
+        `key ${id.slice(0, 8)} of ${clean(member)}  from ${formatTime(from)}${until === null ? '' : ` until ${formatTime(until)}`}` +
+        (revokedFrom === null ? '' : style.paint('alarm', `, revoked as of ${formatTime(revokedFrom)}`)),
     ),
     ...(erased > 0
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
@@ -72,9 +72,9 @@ function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: 
         ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing`
         : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
     ...ledgers.flatMap(({ name, entries, witnessed, finding, journal }) => {
-      const seen = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
+      const countersigned = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
       return [
-        `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? seen : style.paint('alarm', clean(finding))}`,
+        `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? countersigned : style.paint('alarm', clean(finding))}`,
         ...(finding === null ? journalText(journal, '    ') : []),
       ];
     }),
@@ -126,13 +126,13 @@ function journalText(journal: LedgerReport['journal'], indent: string): string[]
     ...(erasedParts > 0
       ? [`${plural(erasedParts, 'input or write', 'inputs and writes')} erased with their users, as the ledger records`]
       : []),
-    ...(prunedBefore > 0 ? [`history before ${day(prunedBefore)} was pruned`] : []),
+    ...(prunedBefore > 0 ? [`history before ${formatTime(prunedBefore)} was pruned`] : []),
     ...(uncoveredRecords > 0
       ? [`not covered: ${plural(uncoveredRecords, 'record')} from pruned history or an earlier release`]
       : []),
   ].map((line) => indent + line);
 }
 
-function day(ms: number): string {
+function formatTime(ms: number): string {
   return ms === 0 ? 'the beginning' : new Date(ms).toISOString().slice(0, 16).replace('T', ' ');
 }

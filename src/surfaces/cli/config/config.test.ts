@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { requestOf, type Settings, settingsOf } from './config.ts';
+import { buildRunRequest, type Settings, resolveSettings } from './config.ts';
 import { type Parsed, parseFlags, RUN } from '../../shared/flags.ts';
 import { parseSkeinFile, type SkeinFile } from '../../../features/run/config/skein-file.ts';
 
@@ -18,7 +18,7 @@ function flagsOf(...args: string[]): Parsed {
 }
 
 function settings(args: string[], env: Record<string, string>, file: SkeinFile): Settings {
-  const result = settingsOf(flagsOf(...args), env, file);
+  const result = resolveSettings(flagsOf(...args), env, file);
   if (!result.ok) throw new Error(result.problem.what);
   return result.value;
 }
@@ -107,7 +107,7 @@ describe('what is in force', () => {
     ['each.memroy=4G', /did you mean memory\?/, '--limit each.memory=4G'],
     ['run.agents=2', /unknown limit/, '--max-agents'],
   ])('the limit %s is refused in words', (text, what, next) => {
-    const result = settingsOf(flagsOf('--limit', text), {}, {});
+    const result = resolveSettings(flagsOf('--limit', text), {}, {});
     expect(result).toMatchObject({ ok: false, problem: { kind: 'usage', next: expect.stringContaining(next) } });
     expect(result).toMatchObject({ problem: { what: expect.stringMatching(what) } });
   });
@@ -119,13 +119,13 @@ describe('what is in force', () => {
       ['--max-minutes', 'ten'],
       ['--max-cost', '1e9'],
     ]) {
-      const result = settingsOf(flagsOf(flag!, text!), {}, {});
+      const result = resolveSettings(flagsOf(flag!, text!), {}, {});
       expect(result).toMatchObject({
         ok: false,
         problem: { kind: 'usage', what: expect.stringContaining(`${flag} is "${text}"`) },
       });
     }
-    expect(settingsOf(flagsOf(), { SKEIN_MAX_COST: 'much' }, {})).toMatchObject({
+    expect(resolveSettings(flagsOf(), { SKEIN_MAX_COST: 'much' }, {})).toMatchObject({
       ok: false,
       problem: { what: expect.stringContaining('SKEIN_MAX_COST') },
     });
@@ -137,7 +137,7 @@ describe('what is in force', () => {
     };
     const ask = (...args: string[]): unknown => {
       const flags = flagsOf(...args);
-      return requestOf('/r', flags, {}, agents, settings(args, {}, agents));
+      return buildRunRequest('/r', flags, {}, agents, settings(args, {}, agents));
     };
     expect(ask()).toMatchObject({ value: { agents: [], agentsDefined: ['fast', 'mine'] } });
     expect(ask('-a', 'fast', '-a', 'mine')).toMatchObject({
@@ -152,17 +152,17 @@ describe('what is in force', () => {
 
   test('agents get names that differ, also when one program is asked for twice', () => {
     const flags = flagsOf('-a', 'claude', '-a', 'claude', '-a', './bin/fix.sh {task}', '-a', 'recorded:tapes');
-    const request = requestOf('/r', flags, {}, {}, settings([], {}, {}));
+    const request = buildRunRequest('/r', flags, {}, {}, settings([], {}, {}));
     expect(request.ok && request.value.agents.map((agent) => agent.name)).toEqual(['claude', 'claude-2', 'fix.sh', 'recorded']);
   });
 
   test('--check replaces the checks of the file; --pass-env takes names only', () => {
     const flags = flagsOf('--check', 'make test', '--pass-env', 'TOKEN');
-    const request = requestOf('/r', flags, { SKEIN_PASS_ENV: 'TOKEN,OTHER' }, { checks: ['npm test'] }, settings([], {}, {}));
+    const request = buildRunRequest('/r', flags, { SKEIN_PASS_ENV: 'TOKEN,OTHER' }, { checks: ['npm test'] }, settings([], {}, {}));
     expect(request).toMatchObject({
       value: { checks: [{ command: 'make test', source: '--check' }], passEnv: ['TOKEN', 'OTHER'] },
     });
-    expect(requestOf('/r', flagsOf('--pass-env', 'A=b'), {}, {}, settings([], {}, {}))).toMatchObject({
+    expect(buildRunRequest('/r', flagsOf('--pass-env', 'A=b'), {}, {}, settings([], {}, {}))).toMatchObject({
       ok: false,
       problem: { kind: 'usage' },
     });

@@ -1,2 +1,2 @@
 /** Re-exports the functions that combine flags, environment variables and `skein.yaml` into the settings of a run. */
-export { definedAgents, readingsOf, requestOf, type Settings, settingsOf } from '../../../features/run/config/request.ts';
+export { definedAgents, parseReadAs, buildRunRequest, type Settings, resolveSettings } from '../../../features/run/config/request.ts';

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { requestOf, settingsOf } from './config.ts';
+import { buildRunRequest, resolveSettings } from './config.ts';
 import { parseFlags, RUN } from '../../shared/flags.ts';
 import { parseSkeinFile } from '../../../features/run/config/skein-file.ts';
 import { changedLines, SCHEMA_PATH, skeinYaml } from './skein-yaml.ts';
@@ -167,9 +167,9 @@ describe('the file that skein init writes', () => {
           expect(Check(published, file.value)).toBe(true);
           const flags = parseFlags('run', [], RUN, 1);
           if (!flags.ok) throw new Error(flags.problem.what);
-          const settings = settingsOf(flags.value, {}, file.value);
+          const settings = resolveSettings(flags.value, {}, file.value);
           if (!settings.ok) throw new Error(settings.problem.what);
-          const request = requestOf('/r', flags.value, {}, file.value, settings.value);
+          const request = buildRunRequest('/r', flags.value, {}, file.value, settings.value);
           const wanted = checks.map(({ name, command, directory, kind, timeout }) => ({
             name,
             command,

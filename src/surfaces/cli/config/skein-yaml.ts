@@ -80,10 +80,10 @@ function checkLines({ name, command, directory, kind, timeout, source }: Prepare
 /**
  * Compares two files, ignoring comments and order. `+` marks lines only in the new text, and `-` lines only in the existing one.
  */
-export function changedLines(there: string, wanted: string): string[] {
-  const of = (text: string): string[] =>
+export function changedLines(existing: string, generated: string): string[] {
+  const significantLines = (text: string): string[] =>
     text.split('\n').filter((line) => line.trim() !== '' && !line.trimStart().startsWith('#'));
-  const [old, fresh] = [of(there), of(wanted)];
+  const [old, fresh] = [significantLines(existing), significantLines(generated)];
   return [
     ...fresh.filter((line) => !old.includes(line)).map((line) => `+ ${line}`),
     ...old.filter((line) => !fresh.includes(line)).map((line) => `- ${line}`),

@@ -4,7 +4,7 @@ import { cancelMessages, planCancel } from '../../../operations/message-cancel.t
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
-import { refusalToConfirm } from '../confirmation.ts';
+import { confirmPlan } from '../confirmation.ts';
 import { operateOnHistory } from '../deployment.ts';
 import { withFleet } from './running-fleet.ts';
 
@@ -20,7 +20,7 @@ export function cancelAll(filter: MessageFilter, flags: Parsed, surface: Surface
       emit(surface, json, { schema: 'skein.cancel-plan.v1', fleet, ...plan }, () => lines.map((line) => clean(line)));
       return 0;
     }
-    const refusal = ids.length === 0 ? null : await refusalToConfirm(flags, surface, 'cancels messages', lines);
+    const refusal = ids.length === 0 ? null : await confirmPlan(flags, surface, 'cancels messages', lines);
     if (refusal !== null) return refusal;
     const { cancelled, gone, failed } = await cancelMessages(connection, ids);
     const problems = [...failed.map(({ id, error }) => `${id} was not cancelled: ${error}`), ...notes];

@@ -39,23 +39,23 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
   const versions: Versions = { ...devDependencies, ...manifest.dependencies };
   const needed = Object.fromEntries(PACKAGES.map((name) => [name, `^${versions[name]!}`]));
   // A globally installed Skein cannot import the project's AI SDK, so the project gets a vendored copy of Skein.
-  const vendors = !isInstalled('skein', cwd);
-  if (vendors) needed.skein = `file:${VENDORED}`;
+  const needsVendoring = !isInstalled('skein', cwd);
+  if (needsVendoring) needed.skein = `file:${VENDORED}`;
   const missing = Object.entries(needed).filter(([name]) => !isInstalled(name, cwd));
-  const writesManifest = vendors && !existsSync(join(cwd, 'package.json'));
-  const own = { private: true, type: 'module', scripts: { start: 'node chat.mts' }, dependencies: needed };
-  if (writesManifest) files.set('package.json', `${JSON.stringify(own, null, 2)}\n`);
+  const writesManifest = needsVendoring && !existsSync(join(cwd, 'package.json'));
+  const projectManifest = { private: true, type: 'module', scripts: { start: 'node chat.mts' }, dependencies: needed };
+  if (writesManifest) files.set('package.json', `${JSON.stringify(projectManifest, null, 2)}\n`);
 
-  const names = [...files.keys(), ...(vendors ? [VENDORED] : [])];
-  const taken = names.find((name) => lstatSync(join(cwd, name), { throwIfNoEntry: false }) !== undefined);
-  if (taken !== undefined)
+  const names = [...files.keys(), ...(needsVendoring ? [VENDORED] : [])];
+  const existing = names.find((name) => lstatSync(join(cwd, name), { throwIfNoEntry: false }) !== undefined);
+  if (existing !== undefined)
     throw failure(
       'usage',
-      `${join(cwd, taken)} already exists, and skein init never overwrites it`,
+      `${join(cwd, existing)} already exists, and skein init never overwrites it`,
       'run it in an empty directory',
     );
   await Promise.all([...files].map(([name, content]) => writeFile(join(cwd, name), content, { flag: 'wx' })));
-  if (vendors) {
+  if (needsVendoring) {
     const parts = ['dist', 'schema', 'LICENSE'].filter((name) => existsSync(join(PACKAGE, name)));
     await Promise.all(parts.map((name) => cp(join(PACKAGE, name), join(cwd, VENDORED, name), { recursive: true })));
     await writeFile(join(cwd, VENDORED, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);

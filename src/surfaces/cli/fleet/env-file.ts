@@ -1,7 +1,7 @@
 /** Loads `.env` files into this process's environment. Variables that the process was started with take precedence. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import { readText } from './text-file.ts';
@@ -31,7 +31,7 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
       if (isDefault && (statSync(path, { throwIfNoEntry: false })?.isDirectory() ?? true)) continue;
       for (const [name, value] of parse(readText(path), path)) variables.set(name, value);
     } catch (error) {
-      const what = `the environment file ${path} cannot be read: ${messageOf(error)}`;
+      const what = `the environment file ${path} cannot be read: ${errorMessage(error)}`;
       if (!isDefault) return refuse('missing', what, [], 'correct --env-file or SKEIN_ENV_FILE');
       warnOnce(what);
     }

@@ -4,9 +4,9 @@ import type { TicketStatus } from '../../../operations/index.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { type TraceContext, traceIds } from '../../../core/ports/trace-context.ts';
 import { errorLines } from '../../shared/error-text.ts';
-import { styleOf, type Surface } from '../../shared/surface.ts';
+import { streamStyle, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
-import { nameOf } from './running-fleet.ts';
+import { contractShortName } from './running-fleet.ts';
 
 type ProcessEvent =
   | {
@@ -35,9 +35,9 @@ interface Line {
 }
 
 export function eventLog(surface: Surface, json: boolean): EventLog {
-  const style = styleOf(surface, surface.stdout);
+  const style = streamStyle(surface, surface.stdout);
   return (event) => {
-    const line = lineOf(event);
+    const line = formatEvent(event);
     if (line === null) return;
     const { level, message, fields } = line;
     const time = new Date(surface.now());
@@ -51,17 +51,17 @@ export function eventLog(surface: Surface, json: boolean): EventLog {
   };
 }
 
-function lineOf(event: Parameters<EventLog>[0]): Line | null {
+function formatEvent(event: Parameters<EventLog>[0]): Line | null {
   const { kind: _kind, traceparent, tracestate: _state, ...rest }: TraceContext & { readonly kind: string } = event;
   const all = { ...rest, ...traceIds(traceparent) };
   const line = (level: Line['level'], message: string, fields: object = all): Line => ({ level, message, fields });
   switch (event.kind) {
     case 'started': {
       const { definition, home, url } = event;
-      return line('info', `the fleet ${definition.name} is up`, { ...outlineOf(definition), home, url, pid: process.pid });
+      return line('info', `the fleet ${definition.name} is up`, { ...fleetOutline(definition), home, url, pid: process.pid });
     }
     case 'reloaded':
-      return line('info', `reloaded the fleet ${event.definition.name}`, outlineOf(event.definition));
+      return line('info', `reloaded the fleet ${event.definition.name}`, fleetOutline(event.definition));
     case 'reload-failed':
       return line(
         'error',
@@ -105,7 +105,7 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
       return line(level, detail, { change, node, host });
     }
     case 'output':
-      return line('info', `output ${event.number}: ${nameOf(event.type)} ${event.correlation}`);
+      return line('info', `output ${event.number}: ${contractShortName(event.type)} ${event.correlation}`);
     case 'alert':
       return line(
         event.alert.state === 'resolved' ? 'info' : event.alert.rule === 'store-failing' ? 'error' : 'warn',
@@ -113,7 +113,7 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
       );
     case 'approval': {
       const { id, type, reason, correlation } = event.request;
-      return line('warn', `${nameOf(type)} needs approval (${reason}): skein approve ${id}`, { id, type, reason, correlation });
+      return line('warn', `${contractShortName(type)} needs approval (${reason}): skein approve ${id}`, { id, type, reason, correlation });
     }
     case 'breaker-opened':
       return line(
@@ -130,13 +130,13 @@ function lineOf(event: Parameters<EventLog>[0]): Line | null {
         kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;
       return line(
         level,
-        `${agent}: ${nameOf(type)} ${correlation} ${what}${step === undefined ? '' : ` at ${JSON.stringify(step)}`}${detail === undefined ? '' : `: ${detail}`}`,
+        `${agent}: ${contractShortName(type)} ${correlation} ${what}${step === undefined ? '' : ` at ${JSON.stringify(step)}`}${detail === undefined ? '' : `: ${detail}`}`,
       );
     }
   }
 }
 
-function outlineOf({ name, agents, inputs, offers, outputs, timetables }: FleetDefinition): object {
+function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: FleetDefinition): object {
   const types = (contracts: typeof inputs): string[] => contracts.map(({ type }) => type);
   return {
     fleet: name,

@@ -6,7 +6,7 @@ import type { Parsed } from '../../shared/flags.ts';
 const NAMES = ['search', 'id', 'key', 'user', 'error', 'agent', 'type', 'since', 'until', 'state', 'cause'];
 
 /** Returns a filter with only the fields whose flags are given. */
-export function filterFrom(flags: Parsed): LetterFilter {
+export function readMessageFilter(flags: Parsed): LetterFilter {
   const given = NAMES.filter((name) => flags.text(name) !== null);
   const texts = Object.fromEntries(given.map((name) => [name === 'search' ? 'q' : name, flags.text(name)]));
   return parseFilter({ ...texts, attribute: flags.all('attribute') });

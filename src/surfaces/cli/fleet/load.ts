@@ -3,7 +3,7 @@ import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isFleet } from '../../../features/fleet/brand.ts';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
-import { describeValue, messageOf } from '../../../core/kernel/index.ts';
+import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import { applyEnvFiles } from './env-file.ts';
@@ -36,8 +36,8 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
   try {
     exported = await loader.import(realpathSync(resolve(cwd, file)), cwd);
   } catch (error) {
-    const details = [...locationsOf(error), ...loader.configs.problems];
-    return refuse('usage', `${file} did not load: ${messageOf(error)}`, details, adviceFor(error, file));
+    const details = [...userStackFrames(error), ...loader.configs.problems];
+    return refuse('usage', `${file} did not load: ${errorMessage(error)}`, details, adviceFor(error, file));
   }
   // A compiler that targets CommonJS wraps the default export once more.
   const found = [exported.default, (exported.default as typeof exported | null | undefined)?.default].find(isFleet);
@@ -54,7 +54,7 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
 }
 
 /** The lines of a stack trace that are in the user's files. */
-function locationsOf(error: unknown): string[] {
+function userStackFrames(error: unknown): string[] {
   const lines = error instanceof Error ? (error.stack ?? '').split('\n') : [];
   const own = lines.filter((line) =>
     [...loader.localFiles].some((path) => line.includes(`${path}:`) || line.includes(`${path}?`)),
@@ -69,7 +69,7 @@ function locationsOf(error: unknown): string[] {
 
 function adviceFor(error: unknown, file: string): string {
   if (error instanceof AliasError) return 'correct the import, or "paths" in that file';
-  const missing = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(messageOf(error))?.[1];
+  const missing = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(errorMessage(error))?.[1];
   if (missing === undefined) return `correct ${file}`;
   const [problem] = loader.configs.problems;
   const name = /^(?:@\w[\w.-]*\/)?\w[\w.-]*(?=\/|$)/.exec(missing)?.[0];

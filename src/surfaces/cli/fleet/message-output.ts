@@ -7,7 +7,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 
 export async function printMessage(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<ExitCode> {
-  const info = await methodsOf(connection).describe(id);
+  const info = await remoteMessageMethods(connection).describe(id);
   const rows: (readonly [label: string, text: string | null | undefined])[] = [
     ['id', info.name === undefined || info.name === info.id ? info.id : `${info.name} (${info.id})`],
     ['type', info.type],
@@ -34,7 +34,7 @@ export async function printStream(connection: FleetConnection, id: string, surfa
     surface.stdout.write(text.replaceAll(/[^\n\t]+/g, clean));
   };
   const endLine = (): void => write(isInLine ? '\n' : '');
-  for await (const event of methodsOf(connection).stream(id)) {
+  for await (const event of remoteMessageMethods(connection).stream(id)) {
     if (json) surface.stdout.write(`${JSON.stringify(event)}\n`);
     else if (event.type === 'chunk' && typeof event.data === 'string') write(event.data);
     else {
@@ -48,7 +48,7 @@ export async function printStream(connection: FleetConnection, id: string, surfa
   throw new Error('a stream ended without its last event');
 }
 
-function methodsOf(connection: FleetConnection): Pick<MessageMethods, 'describe' | 'stream'> {
+function remoteMessageMethods(connection: FleetConnection): Pick<MessageMethods, 'describe' | 'stream'> {
   const access = remoteAccess((request) => connection.request(request));
   return messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
 }

@@ -5,18 +5,18 @@ import type { QueueingConnection } from '../../../features/fleet/backlog/client.
 import type { FleetConnection } from '../../../features/fleet/connection.ts';
 import { aMessageId } from '../../../features/flow/send-options.ts';
 import { aFleetName } from '../../../features/fleet/names.ts';
-import { checkArgument, copyJson, InvalidOptionError, isId, messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { checkArgument, copyJson, InvalidOptionError, isId, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { connectToFleet, type RunningFleetLink } from '../../../operations/running-fleet.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { parseExactJson } from '../../shared/exact-json.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { resolveHome } from '../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
-import { givenAddress } from '../cluster/address.ts';
+import { readClusterAddress } from '../cluster/address.ts';
 
-export { nameOf, typeNamed } from '../../shared/contract-names.ts';
+export { contractShortName, typeNamed } from '../../shared/contract-names.ts';
 
 const RECONNECT_MS = 30_000;
 const USAGE_CODES: ReadonlySet<string> = new Set(['invalid-option', 'invalid-data', 'payload-too-large']);
@@ -29,8 +29,8 @@ export async function withFleet(
   action: (connection: FleetConnection, json: boolean, queueing: QueueingConnection | null) => Promise<ExitCode | Problem>,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const home = unwrap(homeOf(flags, surface, { create: true }));
-  const given = unwrap(givenAddress(flags, surface));
+  const home = unwrap(resolveHome(flags, surface, { create: true }));
+  const given = unwrap(readClusterAddress(flags, surface));
   const fleet = flags.text('fleet') ?? undefined;
   let next = given === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
   let link: RunningFleetLink | null = null;
@@ -52,10 +52,10 @@ export async function withFleet(
     if (USAGE_CODES.has(code)) throw failure('usage', what, next);
     if (code === 'degraded') throw failure('policy', what, 'skein mesh status');
     if (code === 'over-budget') throw failure('policy', what, 'skein status');
-    const isAway = code === 'not-running' || code === 'closed';
+    const isUnavailable = code === 'not-running' || code === 'closed';
     const advice =
       code === 'outputs-expired' ? flags.commandLine('--from', 'earliest') : code === 'message-failed' ? 'skein dlq' : '';
-    throw failure(isAway ? 'missing' : 'refused', what, isAway ? 'skein up' : advice);
+    throw failure(isUnavailable ? 'missing' : 'refused', what, isUnavailable ? 'skein up' : advice);
   } finally {
     await link?.close();
   }
@@ -72,7 +72,7 @@ export async function jsonArgument(word: string): Promise<Outcome<unknown>> {
   try {
     return { ok: true, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
-    return usage(`the data cannot be sent: ${messageOf(error)}`, `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`);
+    return usage(`the data cannot be sent: ${errorMessage(error)}`, `pass JSON, quoted for the shell: '{"name":"Ada"}' or '"yes"'`);
   }
 }
 
@@ -92,7 +92,7 @@ export function messageId(word: string | undefined, command: string): Outcome<st
   return usage(`${what}: the one that skein send printed, or that its sender chose`, `skein help ${command}`);
 }
 
-export function notOpen(id: string, fleet: string): Problem {
+export function messageNotOpenProblem(id: string, fleet: string): Problem {
   const what = `the fleet ${fleet} has no open message ${id}: it has ended, or the id is wrong`;
   return {
     kind: 'refused',

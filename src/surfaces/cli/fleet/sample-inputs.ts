@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
 import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 
@@ -43,7 +43,7 @@ async function readInputs(
   try {
     text = await readFile(path, 'utf8');
   } catch (error) {
-    return refuse('missing', `cannot read ${path}: ${messageOf(error)}`, [], `skein help ${command}`);
+    return refuse('missing', `cannot read ${path}: ${errorMessage(error)}`, [], `skein help ${command}`);
   }
   const accepted = [...inputs, ...offers];
   const found: SimulatedInput[] = [];
@@ -60,7 +60,7 @@ async function readInputs(
       const parsed = contract.parse(fill === undefined ? data : fill(data));
       found.push({ contract, data: fill === undefined ? parsed : data });
     } catch (error) {
-      return refuse('usage', `${path}:${index + 1}: ${messageOf(error)}`, [], 'write one {"type": ..., "data": ...} per line');
+      return refuse('usage', `${path}:${index + 1}: ${errorMessage(error)}`, [], 'write one {"type": ..., "data": ...} per line');
     }
   }
   return found.length > 0 ? { ok: true, value: found } : refuse('usage', `${path} has no inputs`, [], `skein help ${command}`);

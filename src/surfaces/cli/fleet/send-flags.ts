@@ -1,5 +1,5 @@
 /** Reads the flags of `skein send` that are options of the message. */
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { acceptSendOptions, type SendOptions } from '../../../features/flow/send-options.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Pair } from '../../shared/flag-types.ts';
@@ -18,7 +18,7 @@ export function sendOptions(flags: Parsed): SendOptions {
   try {
     acceptSendOptions(options, false);
   } catch (error) {
-    throw failure('usage', messageOf(error), 'skein help send');
+    throw failure('usage', errorMessage(error), 'skein help send');
   }
   return options;
 }

@@ -1,8 +1,8 @@
 /** Runs fleets as a service until a signal stops them, for `skein up` and `skein watch`. */
 import { fleetProbes } from '../../../features/fleet/health.ts';
 import type { ClusterOptions, FleetDefinition } from '../../../features/fleet/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
-import { makeHome, type Outcome, startTraceExport } from '../../../platform/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { createStateDirectory, type Outcome, startTraceExport } from '../../../platform/index.ts';
 import type { ApiServer } from '../../http/index.ts';
 import type { Address } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -56,7 +56,7 @@ export async function runFleets(
   const stopListening = surface.onSignal(stop);
   // By default Node would end the process, and with it every agent, for one handler's missing `await`.
   const onRejection = (error: unknown): void =>
-    log({ kind: 'unhandled-rejection', detail: messageOf(error), stack: error instanceof Error ? (error.stack ?? null) : null });
+    log({ kind: 'unhandled-rejection', detail: errorMessage(error), stack: error instanceof Error ? (error.stack ?? null) : null });
   process.on('unhandledRejection', onRejection);
   const run = async (supervisor: Supervisor, i: number): Promise<ExitCode> => {
     const started = await supervisor.start(fleets[i]!.definition, {
@@ -87,6 +87,6 @@ async function serve(
   surface: Surface,
 ): Promise<Outcome<ApiServer>> {
   const { startApiServer } = await import('../api-server.ts');
-  makeHome(place.home);
+  createStateDirectory(place.home);
   return startApiServer('up', flags, surface, { ...place, probes: fleetProbes(supervisor) });
 }

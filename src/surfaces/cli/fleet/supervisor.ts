@@ -1,7 +1,7 @@
 /** Manages the life cycle of one fleet under `skein up` or `skein watch`. Start, reload and stop are serialized in a queue. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions, FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { ExitCode } from '../../shared/surface.ts';
@@ -78,7 +78,7 @@ export class Supervisor {
   }
 
   #enqueue(task: () => Promise<void>): void {
-    this.#queue = this.#queue.then(task).catch((error: unknown) => this.#fail({ kind: 'crashed', detail: messageOf(error) }));
+    this.#queue = this.#queue.then(task).catch((error: unknown) => this.#fail({ kind: 'crashed', detail: errorMessage(error) }));
   }
 
   #fail(event: Parameters<EventLog>[0]): void {
@@ -97,7 +97,7 @@ export class Supervisor {
       this.#current = { definition, fleet };
       return { ok: true, value: null };
     } catch (error) {
-      if (attemptsLeft === 1 || !isInUse(error)) return { ok: false, problem: problemOf(error, definition.name, home) };
+      if (attemptsLeft === 1 || !isInUse(error)) return { ok: false, problem: startProblem(error, definition.name, home) };
       await sleep(IN_USE_MS);
       return this.#open(definition, attemptsLeft - 1);
     }
@@ -130,19 +130,19 @@ export class Supervisor {
  * another copy of Skein. An unreachable PostgreSQL also has the code `busy`, and is excluded.
  */
 function isInUse(error: unknown): boolean {
-  return (error as { readonly code?: string } | null)?.code === 'busy' && !messageOf(error).includes('PostgreSQL');
+  return (error as { readonly code?: string } | null)?.code === 'busy' && !errorMessage(error).includes('PostgreSQL');
 }
 
-function problemOf(error: unknown, name: string, home: string): Problem {
+function startProblem(error: unknown, name: string, home: string): Problem {
   const { code, problem } = (error ?? {}) as { readonly code?: string; readonly problem?: Problem | null };
   if (problem != null) return problem;
   if (isInUse(error))
     return refuse(
       'refused',
       `the fleet ${name} is already up in ${home}`,
-      [messageOf(error)],
+      [errorMessage(error)],
       'stop that process, or pass another --home',
     ).problem;
   const kind = code === 'invalid-option' ? 'usage' : 'refused';
-  return refuse(kind, `the fleet ${name} did not start: ${messageOf(error)}`, [], '').problem;
+  return refuse(kind, `the fleet ${name} did not start: ${errorMessage(error)}`, [], '').problem;
 }

@@ -6,9 +6,9 @@ import type { ServedUsers } from '../../../features/fleet/users/methods.ts';
 import { withUsers } from '../../../operations/users.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { resolveHome } from '../../shared/home.ts';
 import type { Surface } from '../../shared/surface.ts';
-import { givenAddress } from '../cluster/address.ts';
+import { readClusterAddress } from '../cluster/address.ts';
 import { operateOnHistory } from '../deployment.ts';
 
 export interface FleetResults<T> {
@@ -25,8 +25,8 @@ export async function inEachFleet<T extends { readonly unreached: readonly strin
   act: (users: ServedUsers, user: string) => Promise<T>,
 ): Promise<FleetResults<T>> {
   const user = flags.text('user')!;
-  const [cluster, named] = [unwrap(givenAddress(flags, surface)), flags.text('fleet')];
-  const home = unwrap(homeOf(flags, surface, { create: cluster !== null }));
+  const [cluster, named] = [unwrap(readClusterAddress(flags, surface)), flags.text('fleet')];
+  const home = unwrap(resolveHome(flags, surface, { create: cluster !== null }));
   const { names, unreadable } =
     named !== null || cluster !== null ? { names: [named ?? undefined], unreadable: [] } : await fleetsIn(home, flags, surface);
   const fleets: (T & { readonly fleet: string })[] = [];

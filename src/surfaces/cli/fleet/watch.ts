@@ -7,7 +7,7 @@ const QUIET_MS = 100; // debounce, because one save causes several events
 export class FileWatcher {
   readonly #onChange: () => void;
   readonly #watchers = new Map<string, FSWatcher>();
-  #matters: (path: string) => boolean = () => false;
+  #isRelevant: (path: string) => boolean = () => false;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(onChange: () => void) {
@@ -19,7 +19,7 @@ export class FileWatcher {
    * about to be created.
    */
   follow(files: readonly string[], neighbours: boolean): void {
-    this.#matters = (path) => files.includes(path) || (neighbours && /\.(?:[cm]?[jt]sx?|json)$/.test(path));
+    this.#isRelevant = (path) => files.includes(path) || (neighbours && /\.(?:[cm]?[jt]sx?|json)$/.test(path));
     for (const directory of new Set(files.map((file) => dirname(file)))) {
       if (this.#watchers.has(directory)) continue;
       try {
@@ -40,7 +40,7 @@ export class FileWatcher {
   }
 
   #changed(path: string): void {
-    if (!this.#matters(path)) return;
+    if (!this.#isRelevant(path)) return;
     clearTimeout(this.#timer);
     this.#timer = setTimeout(this.#onChange, QUIET_MS);
   }

@@ -12,7 +12,7 @@ import type { HaltReport, HaltRow } from '../../../platform/index.ts';
 import { haltDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
-import { endOf, iso } from '../../shared/summary.ts';
+import { liftCommand, iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operate } from '../deployment.ts';
@@ -25,33 +25,33 @@ export type Level = HaltReport['level'];
  * The path given with `--key`, or null for the state directory's own key. `SKEIN_OPERATOR_KEY` is not used, because a personal
  * key must be named each time to relax a restriction.
  */
-export function keyOf(flags: Parsed, surface: Surface): string | null {
+export function operatorKeyPath(flags: Parsed, surface: Surface): string | null {
   const path = flags.text('key');
   return path === null ? null : resolve(surface.cwd, path);
 }
 
 /** The key that signs a halt. Halting needs no confirmation, so this defaults to `SKEIN_OPERATOR_KEY`. */
-export function haltingKeyOf(flags: Parsed, surface: Surface): string | null {
+export function haltingKeyPath(flags: Parsed, surface: Surface): string | null {
   // `SKEIN_ON_BEHALF_OF` means that a server runs this command for a user. The personal key of the server's owner must not sign
   // for that user, and its passphrase prompt must not delay a halt.
-  const usual = surface.env['SKEIN_ON_BEHALF_OF'] === undefined ? surface.env['SKEIN_OPERATOR_KEY'] : undefined;
-  return keyOf(flags, surface) ?? (usual === undefined ? null : resolve(surface.cwd, usual));
+  const defaultKey = surface.env['SKEIN_ON_BEHALF_OF'] === undefined ? surface.env['SKEIN_OPERATOR_KEY'] : undefined;
+  return operatorKeyPath(flags, surface) ?? (defaultKey === undefined ? null : resolve(surface.cwd, defaultKey));
 }
 
 /**
  * Orders the halt. Exits with 0 if every host acknowledged it or none is running, and with 1 if something did not stop or the
  * target matches nothing.
  */
-export async function order(level: Level, flags: Parsed, surface: Surface): Promise<Reply> {
+export async function issueHalt(level: Level, flags: Parsed, surface: Surface): Promise<Reply> {
   const scope = haltScope(flags.words[0]);
-  const request = { scope, level, reason: flags.text('reason') ?? '', key: haltingKeyOf(flags, surface) };
+  const request = { scope, level, reason: flags.text('reason') ?? '', key: haltingKeyPath(flags, surface) };
   return operate(flags, surface, haltTarget(scope), async (deployment) => {
     const halt = await orderHalt(deployment, request, surface.env['SKEIN_ON_BEHALF_OF']);
     const text: Reply['text'] = (style) =>
       halt.cluster?.reached === false
         ? localOnlyText(halt, deployment, style)
-        : reportText(halt, style, halt.nodes === undefined ? null : plural(halt.nodes.length, 'node'));
-    return { document: haltDocument(halt), text, exit: halt.everybody && !isMismatch(halt) ? 0 : 1 };
+        : haltReportLines(halt, style, halt.nodes === undefined ? null : plural(halt.nodes.length, 'node'));
+    return { document: haltDocument(halt), text, exit: halt.everybody && !matchesNothing(halt) ? 0 : 1 };
   });
 }
 
@@ -61,7 +61,7 @@ function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style):
     ...(deployment.kind === 'postgres' && deployment.isNode
       ? ['the node of this state directory passes it on to the cluster once it reaches the database']
       : []),
-    ...reportText(halt, style).slice(0, -1),
+    ...haltReportLines(halt, style).slice(0, -1),
     `${style.paint('dim', 'next:')}  skein halt --list shows its id once the database is back`,
   ];
 }
@@ -70,33 +70,33 @@ function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style):
  * Whether the target matches nothing that runs. `unknown` is set in that case, and lists what does run. Only running programs
  * declare a label such as `venue/x`, so such a target is no mistake while nothing runs.
  */
-export function isMismatch({ scope, unknown }: HaltReport): boolean {
+export function matchesNothing({ scope, unknown }: HaltReport): boolean {
   return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
 }
 
-export async function list(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function listHalts(flags: Parsed, surface: Surface): Promise<Reply> {
   const rows = await operate(flags, surface, haltTarget('global'), ({ halts }) => halts.list());
   return {
     document: { schema: 'skein.halts.v1', halts: rows.map((row) => ({ ...row, at: iso(row.at) })) },
     text: (style) =>
       rows.length === 0
         ? ['nothing is halted']
-        : rows.map((row) => `${rowText(row, style)}${row.local ? '  (this state directory only)' : ''}`),
+        : rows.map((row) => `${formatHaltRow(row, style)}${row.local ? '  (this state directory only)' : ''}`),
   };
 }
 
-export function rowText({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
-  const words = reason === '' ? '' : `: ${clean(reason)}`;
+export function formatHaltRow({ id, scope, level, by, reason, at, confirmed }: HaltRow, style: Style): string {
+  const reasonText = reason === '' ? '' : `: ${clean(reason)}`;
   const since = at === 0 ? '' : ` since ${iso(at)}`; // a record that failed verification has no trusted time
-  const half = confirmed.length === 0 ? '' : `  (resume confirmed by ${confirmed.join(', ')})`;
-  return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}${since} by ${clean(by)}${words}${half}`;
+  const partialConfirmation = confirmed.length === 0 ? '' : `  (resume confirmed by ${confirmed.join(', ')})`;
+  return `${style.paint('strong', id)}  ${style.paint('alarm', level)} ${clean(displayName(scope))}${since} by ${clean(by)}${reasonText}${partialConfirmation}`;
 }
 
 /**
  * Renders a halt's report. For a cluster, `nodes` is the formatted number of nodes that were asked. In the report, `fenced`
  * counts the process groups that were killed because their host did not answer.
  */
-export function reportText(report: HaltReport, style: Style, nodes: string | null = null): string[] {
+export function haltReportLines(report: HaltReport, style: Style, nodes: string | null = null): string[] {
   const { id, scope, level, answers, acknowledgedMs, durableMs, fenced, resumeNeeds, roles, by, unknown } = report;
   if (id === 'halt/pending') {
     return [
@@ -121,8 +121,8 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
     );
   if (unknown !== undefined) {
     const [asked, running] = [displayName(scope), unknown.map(displayName)];
-    const there = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')})`;
-    const what = `nothing that is running matches ${asked}, so nothing was stopped${hint(asked, running)}${there}`;
+    const runningList = running.length === 0 ? '' : ` (running: ${running.slice(0, NAMES_MAX).join(', ')})`;
+    const what = `nothing that is running matches ${asked}, so nothing was stopped${hint(asked, running)}${runningList}`;
     lines.push(style.paint('alarm', clean(what)), `the halt still applies to anything that starts as ${clean(asked)}`);
   } else if (acknowledgedMs !== null)
     lines.push(
@@ -135,22 +135,22 @@ export function reportText(report: HaltReport, style: Style, nodes: string | nul
     lines.push(style.paint('alarm', clean(`  not stopped: ${displayName(name)}: ${remedy}`)));
   }
   for (const { who, host, acknowledged, stopped, left, detail } of answers) {
-    const said = acknowledged ? `acknowledged${detail === '' ? '' : `, ${detail}`}` : style.paint('alarm', detail);
-    const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(labelOf).join(', ')}`;
+    const response = acknowledged ? `acknowledged${detail === '' ? '' : `, ${detail}`}` : style.paint('alarm', detail);
+    const names = stopped.length === 0 ? ', nothing to stop' : `, stopped ${stopped.slice(0, NAMES_MAX).map(programLabel).join(', ')}`;
     const more = stopped.length > NAMES_MAX ? ` and ${stopped.length - NAMES_MAX} more` : '';
-    lines.push(`  ${clean(displayName(host ?? participantName(who)))}  ${said}${acknowledged ? names : ''}${more}`);
+    lines.push(`  ${clean(displayName(host ?? participantName(who)))}  ${response}${acknowledged ? names : ''}${more}`);
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
   if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);
   const { liftedBy } = HALT_MODES[level];
   if (liftedBy === null) return [...lines, '--kill is permanent: this halt cannot be lifted'];
   const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;
-  const takes = liftedBy === 'thaw' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
+  const requirement = liftedBy === 'thaw' && resumeNeeds > 1 ? `${by}, who froze it, or ${who}` : `${who}; halted by ${by}`;
   const isOpen = nodes !== null && roles.join() === 'operator';
-  return [...lines, `${style.paint('dim', 'to lift it:')}  ${endOf(report)}${isOpen ? '' : `  (requires ${takes})`}`];
+  return [...lines, `${style.paint('dim', 'to lift it:')}  ${liftCommand(report)}${isOpen ? '' : `  (requires ${requirement})`}`];
 }
 
 /** Shortens `fix-12 (da1599b9580f-18)` to `fix-12`. The suffix only distinguishes the programs of one task. */
-function labelOf(name: string): string {
+function programLabel(name: string): string {
   return clean(name.replace(/ \([\da-f]+-\d+\)$/, ''));
 }

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
-import { endOf, haltWords, participantName } from '../../../operations/halt-text.ts';
+import { liftCommand, formatHalt, participantName } from '../../../operations/halt-text.ts';
 import { type Confirm, isLocalHalt, liftHalt } from '../../../operations/halts.ts';
 import type { Deployment, DirectoryDeployment } from '../../../operations/index.ts';
 import type { HaltRow, ResumeReport } from '../../../platform/index.ts';
@@ -14,14 +14,14 @@ import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
-import { refusalToLoosen } from '../confirmation.ts';
+import { confirmRelaxation } from '../confirmation.ts';
 import { operate } from '../deployment.ts';
-import { keyOf, rowText } from './halting.ts';
+import { operatorKeyPath, formatHaltRow } from './halting.ts';
 
 export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise<Reply> {
   const lift = async (deployment: Deployment): Promise<Reply> => {
-    const request = { id, reason: flags.text('reason') ?? '', key: keyOf(flags, surface) };
-    const report = await liftHalt(deployment, request, confirmation(deployment, flags, surface));
+    const request = { id, reason: flags.text('reason') ?? '', key: operatorKeyPath(flags, surface) };
+    const report = await liftHalt(deployment, request, liftConfirmation(deployment, flags, surface));
     return { document: { schema: 'skein.resume-halt.v1', ...report }, text: (style) => liftedText([report], deployment, style) };
   };
   return operate(flags, surface, { reach: 'database', subject: id }, async (deployment) =>
@@ -31,13 +31,13 @@ export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise
   );
 }
 
-export function confirmation(deployment: Deployment, flags: Parsed, surface: Surface): Confirm {
+export function liftConfirmation(deployment: Deployment, flags: Parsed, surface: Surface): Confirm {
   return async (halts) => {
     const lines =
       deployment.kind === 'postgres'
-        ? [...halts.map(haltWords), 'Once it is lifted, work resumes on every node.']
+        ? [...halts.map(formatHalt), 'Once it is lifted, work resumes on every node.']
         : (await Promise.all(halts.map((halt) => effectLines(deployment, halt)))).flat();
-    const refused = await refusalToLoosen(flags, surface, lines);
+    const refused = await confirmRelaxation(flags, surface, lines);
     if (refused !== null) throw new ProblemError(refused);
   };
 }
@@ -47,19 +47,19 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
   const lifted = ({ id, scope, share }: ResumeReport): string => {
     if (deployment.kind === 'postgres')
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue on every node`;
-    if (share === 100 || (!hasRuns && !isOfMesh(scope)))
+    if (share === 100 || (!hasRuns && !isMeshScope(scope)))
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue`;
     const whole = scope === 'global' ? 'every run' : scope;
-    return `${id} is lifted: ${isOfMesh(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`;
+    return `${id} is lifted: ${isMeshScope(scope) ? 'programs' : 'agents'} of ${whole} restart in stages: ${share} %, then 50 %, then all`;
   };
   const { scope, still } = reports.at(-1)!;
   const covers = still.find((row) => row.scope === 'global' || row.scope === scope);
   // A run that was drained or stopped does not resume by itself.
-  const ofRun = `skein resume${scope.startsWith('run/') ? ` ${scope.slice('run/'.length)}` : ''}  (if the halt stopped a run)`;
-  const next = covers === undefined ? (hasRuns ? ofRun : 'skein status') : endOf(covers);
+  const resumeRunCommand = `skein resume${scope.startsWith('run/') ? ` ${scope.slice('run/'.length)}` : ''}  (if the halt stopped a run)`;
+  const next = covers === undefined ? (hasRuns ? resumeRunCommand : 'skein status') : liftCommand(covers);
   return [
-    ...reports.map((report) => clean(report.over ? lifted(report) : waitsFor(report))),
-    ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${rowText(row, style)}`)]),
+    ...reports.map((report) => clean(report.over ? lifted(report) : pendingConfirmationText(report))),
+    ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${formatHaltRow(row, style)}`)]),
     ...(reports.some(({ over }) => over) ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
   ];
 }
@@ -70,13 +70,13 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
   const stopped = explained.ok
     ? explained.value.lines.filter(({ kind, what }) => kind === 'acknowledged' && what !== 'stopped nothing')
     : [];
-  const stages = isOfMesh(halt.scope)
+  const stages = isMeshScope(halt.scope)
     ? 'all agents answer again, and their programs resume in stages'
     : 'agents resume in stages';
   return [
-    haltWords(halt),
+    formatHalt(halt),
     ...stopped.map(({ who, what }) => `  ${participantName(who)} ${what}`),
-    HALT_MODES[halt.level].liftedBy === 'thaw' || (!mayHaveRuns(directory) && !isOfMesh(halt.scope))
+    HALT_MODES[halt.level].liftedBy === 'thaw' || (!mayHaveRuns(directory) && !isMeshScope(halt.scope))
       ? 'Once it is lifted, all work resumes immediately.'
       : `Once it is lifted, ${stages}: 10 %, then 50 %, then all.`,
   ];
@@ -88,11 +88,11 @@ function mayHaveRuns({ home }: DirectoryDeployment): boolean {
 }
 
 /** Whether the scope is part of a mesh, whose agents all resume at once. Only their programs resume in stages. */
-function isOfMesh(scope: string): boolean {
+function isMeshScope(scope: string): boolean {
   return /^(?:mesh$|sector\/|cluster\/)/.test(scope);
 }
 
-function waitsFor({ id, confirmed, needs, until }: ResumeReport): string {
-  const lapses = until === null ? '' : ` before ${iso(until)}`;
-  return `${id} is still active: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the other operators must run the same command with their keys${lapses}`;
+function pendingConfirmationText({ id, confirmed, needs, until }: ResumeReport): string {
+  const deadline = until === null ? '' : ` before ${iso(until)}`;
+  return `${id} is still active: confirmed by ${confirmed.join(', ')}, ${confirmed.length} of ${needs}; the other operators must run the same command with their keys${deadline}`;
 }

@@ -3,27 +3,27 @@ import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { COMMON, type Flag } from '../../shared/flags.ts';
 import type { Commands } from './command.ts';
 
-interface Word {
+interface Candidate {
   readonly name: string;
   readonly summary: string;
 }
 
-interface Entry extends Word {
+interface Entry extends Candidate {
   /** Candidates for the first argument. */
-  readonly subcommands: readonly Word[];
-  readonly flags: readonly (Flag & Word)[];
+  readonly subcommands: readonly Candidate[];
+  readonly flags: readonly (Flag & Candidate)[];
 }
 
 export const SHELLS: Readonly<Record<string, (commands: Commands) => string>> = {
-  bash: (commands) => bash(entriesOf(commands)),
-  zsh: (commands) => zsh(entriesOf(commands)),
-  fish: (commands) => fish(entriesOf(commands)),
+  bash: (commands) => bash(completionEntries(commands)),
+  zsh: (commands) => zsh(completionEntries(commands)),
+  fish: (commands) => fish(completionEntries(commands)),
 };
 
 /** Removes the backticks that mark code. */
 const plain = (text: string): string => text.replaceAll('`', '');
 
-function entriesOf(commands: Commands): Entry[] {
+function completionEntries(commands: Commands): Entry[] {
   const entries = Object.entries(commands).map(([name, { summary, subcommands = [], flags }]) => ({
     name,
     summary,
@@ -42,8 +42,8 @@ function entriesOf(commands: Commands): Entry[] {
   ];
 }
 
-const names = (words: readonly Word[]): string => words.map(({ name }) => name).join(' ');
-const spellings = ({ name, short }: Flag & Word): string[] => [`--${name}`, ...(short === undefined ? [] : [`-${short}`])];
+const names = (words: readonly Candidate[]): string => words.map(({ name }) => name).join(' ');
+const spellings = ({ name, short }: Flag & Candidate): string[] => [`--${name}`, ...(short === undefined ? [] : [`-${short}`])];
 
 /** Needs neither the bash-completion package nor anything newer than bash 3.2, which macOS ships. */
 function bash(entries: readonly Entry[]): string {
@@ -95,7 +95,7 @@ complete -o default -F _skein skein
 
 /** Works both when evaluated and as a file named `_skein` in `fpath`. */
 function zsh(entries: readonly Entry[]): string {
-  const described = (words: readonly Word[]): string =>
+  const described = (words: readonly Candidate[]): string =>
     words.map(({ name, summary }) => shellWord(`${name}:${summary}`)).join(' ');
   const cases = entries.map(
     ({ name, subcommands, flags }) =>
@@ -120,7 +120,7 @@ if [[ $funcstack[1] == _skein ]]; then _skein "$@"; else compdef _skein skein; f
 `;
 }
 
-function zshFlag(flag: Flag & Word): string[] {
+function zshFlag(flag: Flag & Candidate): string[] {
   const escape = (text: string): string => text.replaceAll(/[\\[\]:]/g, '\\$&');
   const action = flag.choices === undefined ? '_files' : `{compadd -- ${flag.choices.join(' ')} || _files}`;
   const value = flag.type === 'string' ? `:${escape(flag.value ?? 'value')}:${action}` : '';

@@ -40,7 +40,7 @@ function userFlags(command: string): Flags {
 const UNSIGNED_DECIMAL = /^\d*\.?\d+$/;
 
 const PERCENT = number(0, 100, DECIMAL);
-const PERCENT_WITH_OPTIONAL_SIGN: FlagType = {
+const PERCENT_WITH_OPTIONAL_SUFFIX: FlagType = {
   ...PERCENT,
   example: '10',
   parse: (text) => PERCENT.parse(text.replace(/%$/, '')),
@@ -332,7 +332,7 @@ export const FLEET: Commands = {
       percent: {
         type: 'string',
         value: 'N',
-        accepts: PERCENT_WITH_OPTIONAL_SIGN,
+        accepts: PERCENT_WITH_OPTIONAL_SUFFIX,
         showsRange: true,
         help: 'set: share of keys that get the value; the others get the default',
         default: '100',

@@ -48,7 +48,7 @@ export function fullOverview(groups: readonly CommandGroup[], style: Style): str
       'Exit codes: 0 success, 1 work not done, 2 usage error, 3 stopped by a limit or policy, 4 missing prerequisite.',
       0,
     ),
-    `Manual: ${pathOf('README.md')}`,
+    `Manual: ${manualPath('README.md')}`,
   ];
 }
 
@@ -75,7 +75,7 @@ export function commandHelp(name: string, command: Command, style: Style): strin
       examples.flatMap(([line, explanation]) => [style.paint('dim', `  # ${explanation}`), `  ${line}`]),
     ),
     '',
-    `Guide: ${pathOf(guide)}`,
+    `Guide: ${manualPath(guide)}`,
   ];
 }
 
@@ -115,7 +115,7 @@ function row(style: Style, label: string, text: string, column: number): string[
   return lead.length + 2 <= column ? [lead.padEnd(column) + first!.trimStart(), ...rest] : [lead, first!, ...rest];
 }
 
-function pathOf(page: string): string {
+function manualPath(page: string): string {
   const url = new URL(page, DOCS);
   return fileURLToPath(url) + url.hash;
 }

@@ -35,8 +35,8 @@ export interface FlowEvent {
 type Body = RecordedDecision['body'];
 
 /** Returns null for the host's own decisions, and for those of a fleet's system agents unless they are failures. */
-export function eventOf(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
-  const [agent, message, type] = [textOf(body['agent']), textOf(body['message']), textOf(body['took'])];
+export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
+  const [agent, message, type] = [stringOrNull(body['agent']), stringOrNull(body['message']), stringOrNull(body['took'])];
   const [event, detail] = describe(body);
   if (event === 'other' && agent === null) return null;
   if (agent?.startsWith('skein-') === true && event !== 'failed' && event !== 'dead-letter') return null;
@@ -49,8 +49,8 @@ export function eventOf(fleet: string, { entry, at, body }: RecordedDecision): F
 function describe(body: Body): readonly [FlowEvent['event'], string] {
   const { said, failed, gave_up: gaveUp, detail, wait, on, signal, cancelled, requested, approval_id: approval } = body;
   if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];
-  if (gaveUp !== undefined) return ['handed_back' in body ? 'failed' : 'dead-letter', textOf(detail) ?? format(gaveUp)];
-  if (failed !== undefined) return ['failed', textOf(detail) ?? format(failed)];
+  if (gaveUp !== undefined) return ['handed_back' in body ? 'failed' : 'dead-letter', stringOrNull(detail) ?? format(gaveUp)];
+  if (failed !== undefined) return ['failed', stringOrNull(detail) ?? format(failed)];
   if (wait !== undefined) return ['waiting', `${format(wait)}: ${format(on)}`];
   if (signal !== undefined) return ['signalled', format(signal)];
   if (cancelled !== undefined) return ['cancelled', ''];
@@ -71,9 +71,9 @@ function fields(body: Body, keys: readonly string[]): string {
 }
 
 function format(value: unknown): string {
-  return Array.isArray(value) ? value.map(format).join(', ') : (textOf(value) ?? JSON.stringify(value) ?? '');
+  return Array.isArray(value) ? value.map(format).join(', ') : (stringOrNull(value) ?? JSON.stringify(value) ?? '');
 }
 
-function textOf(value: unknown): string | null {
+function stringOrNull(value: unknown): string | null {
   return typeof value === 'string' ? value : null;
 }

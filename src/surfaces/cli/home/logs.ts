@@ -5,9 +5,9 @@ import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
-import { type ExitCode, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type ExitCode, streamStyle, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
-import { eventOf, type FlowEvent } from './flow-events.ts';
+import { toFlowEvent, type FlowEvent } from './flow-events.ts';
 
 const PAGE = 2000;
 const POLL_MS = 250;
@@ -30,10 +30,10 @@ export async function printLogs(
   const json = wantsJson(surface, flags.on('json'));
   for (const problem of unreadable) surface.stderr.write(`${clean(problem)}\n`);
   const last = flags.number('last') ?? LAST_DEFAULT;
-  const filter = unwrap(filterOf(only, agents));
+  const filter = unwrap(eventFilter(only, agents));
   const tails = ledgers.map((ledger): Tail => ({ ...ledger, next: 0 }));
   const fleets = [...new Set(ledgers.map(({ fleet }) => fleet))];
-  const style = styleOf(surface, surface.stdout);
+  const style = streamStyle(surface, surface.stdout);
   const print = (events: readonly FlowEvent[]): void => {
     for (const event of events) {
       const line = json
@@ -44,8 +44,8 @@ export async function printLogs(
   };
   try {
     // Read one extra event to learn whether earlier ones exist.
-    const ofEach = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter)));
-    const past = ofEach.flat().toSorted((a, b) => a.at - b.at);
+    const perLedger = await Promise.all(tails.map((tail) => lastEvents(tail, last + 1, filter)));
+    const past = perLedger.flat().toSorted((a, b) => a.at - b.at);
     const events = past.slice(Math.max(0, past.length - last));
     const hasEarlier = past.length > last;
     if (json && !flags.on('follow')) {
@@ -69,7 +69,7 @@ export async function printLogs(
   }
 }
 
-function filterOf(only: string | undefined, agents: readonly string[]): Outcome<Filter> {
+function eventFilter(only: string | undefined, agents: readonly string[]): Outcome<Filter> {
   if (only === undefined) return { ok: true, value: () => true };
   if (agents.includes(only)) return { ok: true, value: ({ agent }) => agent === only };
   if (/^[\da-f]{6,32}$/.test(only)) return { ok: true, value: ({ message }) => message?.startsWith(only) === true };
@@ -92,7 +92,7 @@ async function lastEvents(tail: Tail, count: number, filter: Filter): Promise<re
 
 async function eventsIn(ledger: FlowLedger, from: number, count: number): Promise<FlowEvent[]> {
   const { fleet, partition } = ledger;
-  const events = (await ledger.read(from, count)).decisions.flatMap((one) => eventOf(fleet, one) ?? []);
+  const events = (await ledger.read(from, count)).decisions.flatMap((one) => toFlowEvent(fleet, one) ?? []);
   return partition === undefined ? events : events.map((event) => ({ ...event, partition }));
 }
 

@@ -2,7 +2,7 @@
  * Renders the part of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's own memory and shard are
  * not listed separately.
  */
-import { FLOW_HOST, fleetOfHost } from '../../../operations/host-names.ts';
+import { FLOW_HOST, owningFleet } from '../../../operations/host-names.ts';
 import type { Attention, HostRow, HostsStatus } from '../../../operations/index.ts';
 import { type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
@@ -10,13 +10,13 @@ import { shardLines } from '../shards/text.ts';
 
 export function hostsText(status: HostsStatus, style: Style): string[] {
   const { attention, flows, fleets, health, hosts } = status;
-  const isOwn = ({ ledger }: { readonly ledger: string }): boolean => fleetOfHost(ledger, fleets) === null;
-  const [shards, memories] = [status.shards.filter(isOwn), status.memories.filter(isOwn)];
+  const isStandalone = ({ ledger }: { readonly ledger: string }): boolean => owningFleet(ledger, fleets) === null;
+  const [shards, memories] = [status.shards.filter(isStandalone), status.memories.filter(isStandalone)];
   const shown = new Set([...[...shards, ...memories].map(({ ledger }) => ledger), ...flows.map(({ name }) => FLOW_HOST + name)]);
-  const others = hosts.filter(({ name }) => !shown.has(name) && isOwn({ ledger: name }));
+  const others = hosts.filter(({ name }) => !shown.has(name) && isStandalone({ ledger: name }));
   const section = (title: string, rows: readonly Cell[][]): string[] =>
     rows.length === 0 ? [] : [style.paint('strong', title), ...table(style, rows, [0])];
-  const rowOf = (ledger: string): HostRow => hosts.find(({ name }) => name === ledger)!;
+  const findHost = (ledger: string): HostRow => hosts.find(({ name }) => name === ledger)!;
   return [
     attentionLines(attention, fleets, style),
     flows.length === 0 ? [] : flowTable(flows, style, fleets),
@@ -24,7 +24,7 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
     shards.length === 0 ? [] : shardLines({ shards, health, unreadable: [] }, style),
     section(
       'memories',
-      memories.map(({ host, ledger }) => hostCells(host ?? 'default', rowOf(ledger))),
+      memories.map(({ host, ledger }) => hostCells(host ?? 'default', findHost(ledger))),
     ),
     section(
       'other hosts',
@@ -42,9 +42,9 @@ export function attentionLines(attention: readonly Attention[], fleets: readonly
       (_, name: string) => `${fleets.includes(name) ? 'fleet' : 'flow'}/${name}`,
     );
   const entries = attention.map(({ kind, subject, what, next }) => {
-    const fleet = fleetOfHost(subject, fleets);
-    const who = fleet === null ? subject.replace(FLOW_HOST, 'flow ') : `fleet ${fleet}`;
-    const line = kind === 'halt' ? named(what) : subject === '' ? what : `${who}: ${what}`;
+    const fleet = owningFleet(subject, fleets);
+    const owner = fleet === null ? subject.replace(FLOW_HOST, 'flow ') : `fleet ${fleet}`;
+    const line = kind === 'halt' ? named(what) : subject === '' ? what : `${owner}: ${what}`;
     return [
       style.paint('alarm', `  ${symbol(style, 'open')} ${clean(line)}`),
       ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(named(next))}`]),

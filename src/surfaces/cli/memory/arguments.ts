@@ -25,7 +25,7 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
 };
 
 /** The subcommands that accept each flag. Flags that are not listed apply to every subcommand. */
-const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
+const SUBCOMMANDS_BY_FLAG: Readonly<Record<string, readonly string[]>> = {
   tag: ['learn', 'recall', 'import', 'export'],
   fact: ['learn'],
   confidence: ['learn', 'recall', 'accept'],
@@ -55,7 +55,7 @@ const FLAG_USERS: Readonly<Record<string, readonly string[]>> = {
 
 /** The subcommand-specific flags that are on the command line. */
 export function givenFlags(flags: Parsed): string[] {
-  return Object.keys(FLAG_USERS).filter((name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0);
+  return Object.keys(SUBCOMMANDS_BY_FLAG).filter((name) => flags.on(name) || flags.text(name) !== null || flags.all(name).length > 0);
 }
 
 export function checkArguments(given: string, words: readonly string[], flags: Parsed): Outcome<null> {
@@ -66,9 +66,9 @@ export function checkArguments(given: string, words: readonly string[], flags: P
     return usage(`unexpected argument "${extra}" for skein memory ${given}`, next);
   }
   for (const name of givenFlags(flags)) {
-    const users = FLAG_USERS[name]!;
-    if (!users.includes(action))
-      return usage(`skein memory ${given} has no flag --${name}; it is for ${users.join(', ')}`, 'skein help memory');
+    const subcommands = SUBCOMMANDS_BY_FLAG[name]!;
+    if (!subcommands.includes(action))
+      return usage(`skein memory ${given} has no flag --${name}; it is for ${subcommands.join(', ')}`, 'skein help memory');
   }
   const stray = ['replaces', 'timeout', 'nats'].find((name) => flags.text(name) !== null);
   if (action === 'learn' && stray !== undefined && !flags.on('consensus'))

@@ -6,30 +6,30 @@ import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 
-const SAID = {
+const COMPARISON_TEXTS = {
   same: 'this replica matches the checkpoint exactly',
   'other-state': 'the replicas have the same operations but different state: one was modified outside Skein or is corrupt',
   'other-frontier': 'the replicas have different operations: sync them, then compare a new checkpoint',
   forged: 'invalid checkpoint: it is for another scope, or its signature does not match',
 } as const;
 
-export async function checkpoint(options: MemoryOptions, [word]: readonly string[], flags: Parsed, say: Say): Promise<ExitCode> {
+export async function checkpoint(options: MemoryOptions, [given]: readonly string[], flags: Parsed, print: PrintResult): Promise<ExitCode> {
   const { compareWithCheckpoint, memoryCheckpoint, personAgent } = await import('../../../features/memory/index.ts');
   const scope = flags.text('scope') ?? personAgent().replace(/^agent:[^/]+/, 'agent');
-  const none = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;
-  if (word === undefined) {
+  const noSuchScope = usage(`there is no scope ${scope} here`, 'skein memory scopes').problem;
+  if (given === undefined) {
     const made = await memoryCheckpoint(options, scope);
-    if (made === null) throw new ProblemError(none);
+    if (made === null) throw new ProblemError(noSuchScope);
     // A leading hyphen would be read as a flag, and `+` decodes to the same digit.
     const printed = made.replace(/^-/, '+');
-    return say({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: printed }, () => [printed]);
+    return print({ schema: 'skein.memory-checkpoint.v1', scope, checkpoint: printed }, () => [printed]);
   }
-  const found = await compareWithCheckpoint(options, scope, word);
-  if (found === null) throw new ProblemError(none);
-  say({ schema: 'skein.memory-compared.v1', scope, found }, (style) => [
-    `${symbol(style, found === 'same' ? 'landed' : 'refused')} ${SAID[found]}`,
+  const found = await compareWithCheckpoint(options, scope, given);
+  if (found === null) throw new ProblemError(noSuchScope);
+  print({ schema: 'skein.memory-compared.v1', scope, found }, (style) => [
+    `${symbol(style, found === 'same' ? 'landed' : 'refused')} ${COMPARISON_TEXTS[found]}`,
   ]);
   return found === 'same' ? 0 : 1;
 }

@@ -3,8 +3,8 @@ import { type MemoryAccess, personAgent } from '../../../features/memory/index.t
 import { attemptSocket } from '../../../features/run/context/attempt-memory.ts';
 import {
   chooseMemory,
-  destinationOf,
-  isOfFleet,
+  writeDestination,
+  isFleetMemory,
   learnFromRuns,
   memoryFailure,
   selectMemories,
@@ -13,38 +13,38 @@ import type { Outcome } from '../../../platform/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { noMemoriesDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { homeOf, isHomeNamed } from '../../shared/home.ts';
+import { resolveHome, isHomeNamed } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, fail, type Surface, wantsJson } from '../../shared/surface.ts';
 import { checkArguments } from './arguments.ts';
 import { checkpoint } from './checkpoint.ts';
-import { asMember } from './consensus.ts';
+import { runConsensusCommand } from './consensus.ts';
 import { group } from './group.ts';
 import { card, encrypt, revoke } from './encryption.ts';
 import { forgetAll } from './forget-all.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import { refuseIfOpen, withMemory } from './targets.ts';
 import { clean } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
-import { inAttempt } from './in-attempt.ts';
+import { runInAttempt } from './in-attempt.ts';
 import { learn } from './learn.ts';
 import { recall } from './recall.ts';
-import { conflicts, settle } from './conflicts.ts';
+import { conflicts, resolveConflict } from './conflicts.ts';
 import { forget, forgetScope, forgetUser } from './forget.ts';
 import { accept, share } from './share.ts';
 import { embed } from './embed.ts';
 import { gc } from './gc.ts';
 import { rekey } from './rekey.ts';
 import { sync } from './sync.ts';
-import { serve, traced } from './serve.ts';
+import { serve, withTraceExport } from './serve.ts';
 import { scopes, stats } from './stats.ts';
 import { transfer } from './transfer.ts';
 
-type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say) => Promise<Outcome<ExitCode>>;
+type Action = (opened: MemoryAccess, words: readonly string[], flags: Parsed, print: PrintResult) => Promise<Outcome<ExitCode>>;
 
 const ACTIONS: Readonly<Record<string, Action>> = {
   conflicts,
-  resolve: settle,
+  resolve: resolveConflict,
   share,
   accept,
   scopes,
@@ -56,7 +56,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   seal: encrypt, // deprecated alias
   revoke,
 };
-const OTHERS = [
+const OTHER_ACTIONS = [
   'learn',
   'recall',
   'forget',
@@ -71,29 +71,29 @@ const OTHERS = [
   'agreement',
 ];
 /** These subcommands create a memory if there is none. */
-const BEGIN = ['learn', 'import', 'card', 'encrypt', 'seal'];
+const CREATING_ACTIONS = ['learn', 'import', 'card', 'encrypt', 'seal'];
 
 export async function memoryCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'stats', ...words] = flags.words;
-  const known = [...Object.keys(ACTIONS), ...OTHERS];
+  const known = [...Object.keys(ACTIONS), ...OTHER_ACTIONS];
   if (!known.includes(action)) {
-    const wrong = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
-    throw new ProblemError(wrong.problem);
+    const unknownAction = usage(`unknown memory command "${action}"${hint(action, known)}`, 'skein help memory');
+    throw new ProblemError(unknownAction.problem);
   }
   unwrap(checkArguments(action, words, flags));
-  const say: Say = (document, lines) => {
+  const print: PrintResult = (document, lines) => {
     emit(surface, json, document, lines);
     return 0;
   };
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
-  if (socket !== null) return inAttempt(socket, flags, say);
+  if (socket !== null) return runInAttempt(socket, flags, print);
   // `create` accepts a named directory without state, which then simply has no memories. `forget` does so only with `--all`.
   const found = unwrap(
-    homeOf(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
+    resolveHome(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
   );
   try {
-    const ended = await run(action, words, found, flags, { surface, json, say });
+    const ended = await run(action, words, found, flags, { surface, json, say: print });
     return ended.ok ? ended.value : fail(surface, json, ended.problem);
   } catch (error) {
     throw new ProblemError(memoryFailure(error).problem);
@@ -105,50 +105,50 @@ async function run(
   words: readonly string[],
   home: string,
   flags: Parsed,
-  output: { readonly surface: Surface; readonly json: boolean; readonly say: Say },
+  output: { readonly surface: Surface; readonly json: boolean; readonly say: PrintResult },
 ): Promise<Outcome<ExitCode>> {
-  const { surface, json, say } = output;
-  if (action === 'group') return group(home, words, flags, say);
+  const { surface, json, say: print } = output;
+  if (action === 'group') return group(home, words, flags, print);
   const named = flags.text('host');
-  const ofRuns = named === null && flags.text('home') === null;
-  if (ofRuns && action !== 'forget') await learnFromRuns(home);
+  const includesRuns = named === null && flags.text('home') === null;
+  if (includesRuns && action !== 'forget') await learnFromRuns(home);
   const targets = selectMemories(home, named);
   const scope = flags.text('scope');
-  const isWhole = action === 'forget' && words.length === 0;
+  const forgetsWithoutIds = action === 'forget' && words.length === 0;
   const user = flags.text('user');
-  if (user !== null) return forgetUser(targets, user, say);
-  if (isWhole && scope === null) {
-    if (flags.on('all')) return done(await forgetAll(home, targets, ofRuns, say));
+  if (user !== null) return forgetUser(targets, user, print);
+  if (forgetsWithoutIds && scope === null) {
+    if (flags.on('all')) return done(await forgetAll(home, targets, includesRuns, print));
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
   }
-  if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, say);
-  if (targets.length > 0 && isWhole) return forgetScope(targets, scope!, say);
-  if (action === 'forget' && !isWhole) return forget(home, targets, words, say);
+  if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, print);
+  if (targets.length > 0 && forgetsWithoutIds) return forgetScope(targets, scope!, print);
+  if (action === 'forget' && !forgetsWithoutIds) return forget(home, targets, words, print);
   const isMember = action === 'vote' || action === 'agreement' || flags.on('consensus');
-  const creates = !isMember && [...BEGIN, 'sync', 'serve'].includes(action);
+  const creates = !isMember && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
   const target = chooseMemory(home, targets, action, creates && named === null);
   const { options } = target;
-  if (isMember) return asMember(action, target, { words, flags, surface, say });
+  if (isMember) return runConsensusCommand(action, target, { words, flags, surface, say: print });
   if (action === 'rekey') await refuseIfOpen(target, action);
-  if (action === 'serve') return done(await traced(surface, () => serve(options, flags)));
-  if (action === 'sync') return done(await traced(surface, () => sync(options, words, flags, surface, json)));
-  if (action === 'rekey') return done(await rekey(options, say));
+  if (action === 'serve') return done(await withTraceExport(surface, () => serve(options, flags)));
+  if (action === 'sync') return done(await withTraceExport(surface, () => sync(options, words, flags, surface, json)));
+  if (action === 'rekey') return done(await rekey(options, print));
   if (!creates && targets.length === 0) {
     if (action === 'export')
       return { ok: false, problem: { kind: 'missing', what: `${home} has no memory`, details: [], next: '' } };
     return done(
-      say(noMemoriesDocument(home), (style) => [
+      print(noMemoriesDocument(home), (style) => [
         'there are no memories yet',
         style.paint('dim', "add one with skein memory learn 'TEXT'; skein run also adds memories"),
       ]),
     );
   }
-  if (action === 'checkpoint') return done(await checkpoint(options, words, flags, say));
+  if (action === 'checkpoint') return done(await checkpoint(options, words, flags, print));
   const others = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
-  const isUniversal = scope === null ? action !== 'share' && isOfFleet(target) : scope === 'universal';
-  const destination = destinationOf(target, isUniversal && ['learn', 'import', 'share'].includes(action));
-  const sayWithHost: Say = (document, lines) =>
-    say({ ...document, ...destination }, (style) => [
+  const isUniversal = scope === null ? action !== 'share' && isFleetMemory(target) : scope === 'universal';
+  const destination = writeDestination(target, isUniversal && ['learn', 'import', 'share'].includes(action));
+  const printWithHost: PrintResult = (document, lines) =>
+    print({ ...document, ...destination }, (style) => [
       ...lines(style),
       ...(destination.proposed
         ? ['only proposed: it is recalled once the consensus group agrees; skein memory agreement ID waits for that']
@@ -159,10 +159,10 @@ async function run(
     ]);
   // Imports into a fleet's memory default to the scope `universal`, because its agents cannot see the user's private scope.
   if (action === 'import' || action === 'export') {
-    const defaultScope = isOfFleet(target) ? 'universal' : 'agent';
-    const context = { words, flags, surface, say: sayWithHost, agent: personAgent(options.realm), defaultScope };
+    const defaultScope = isFleetMemory(target) ? 'universal' : 'agent';
+    const context = { words, flags, surface, say: printWithHost, agent: personAgent(options.realm), defaultScope };
     return withMemory(target, (opened) => transfer(action, opened, context));
   }
-  if (action === 'learn') return done(await learn(target, words, flags, sayWithHost));
-  return withMemory(target, (opened) => ACTIONS[action]!(opened, words, flags, sayWithHost));
+  if (action === 'learn') return done(await learn(target, words, flags, printWithHost));
+  return withMemory(target, (opened) => ACTIONS[action]!(opened, words, flags, printWithHost));
 }

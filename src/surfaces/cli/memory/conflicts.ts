@@ -8,15 +8,15 @@ import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import { beside, clean, symbol, wrap } from '../../shared/terminal.ts';
-import { done, nameOf, refused } from './outcomes.ts';
+import { done, authorName, refused } from './outcomes.ts';
 
 export async function conflicts(
   opened: MemoryAccess,
   _words: readonly string[],
   flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const only = await findScope(opened, flags.text('scope'));
   const open = (await opened.conflicts()).filter(
@@ -28,7 +28,7 @@ export async function conflicts(
     sides: sides.map((side) => ({ ...side, at: iso(side.at) })),
   }));
   return done(
-    say({ schema: 'skein.memory-conflicts.v1', conflicts: listed }, (style) =>
+    print({ schema: 'skein.memory-conflicts.v1', conflicts: listed }, (style) =>
       open.length === 0
         ? ['no open conflicts']
         : open.flatMap(({ id, kind, about, sides, scope, question }, at) => [
@@ -36,7 +36,7 @@ export async function conflicts(
             `${style.paint('conflict', `${symbol(style, 'conflict')} ${clean(about)}`)}  ${style.paint('dim', `${kind} in ${scope}`)}`,
             ...(question === null ? [] : wrap(style, `${clean(question.text)} (until ${iso(question.until).slice(11, 16)})`, 2)),
             ...sides.flatMap((side, i) => {
-              const who = `${nameOf(side.author)}${side.local ? ', local' : ''}`;
+              const who = `${authorName(side.author)}${side.local ? ', local' : ''}`;
               const facts = [
                 who,
                 `${Math.round(side.confidence / 10)} % confidence`,
@@ -53,88 +53,88 @@ export async function conflicts(
   );
 }
 
-const TAKES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
+const NAMED_CHOICES = ['local', 'remote', 'newest', 'highest-confidence', 'merge', 'both'] as const;
 /** Words that users and scripts give in place of a valid choice. They must not be stored as the corrected text. */
 const MISTAKEN =
   /^(ours|theirs|mine|latest|newer|older|oldest|first|second|last|left|right|all|none|neither|keep|skip|null|undefined|(keep|take|side) \S+|#\d\d?|\d\d?[.),]|\[object object\])$/;
-const DECISION_MS = 120_000;
+const COMMAND_TIMEOUT_MS = 120_000;
 
-export async function settle(
+export async function resolveConflict(
   opened: MemoryAccess,
   words: readonly string[],
   flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const [begin = '', ...rest] = words;
+  const [idPrefix = '', ...rest] = words;
   const text = flags.text('text');
   // Several unquoted words form the corrected text, unless the first is a choice, after which nothing may follow.
   const extra =
-    text === null ? (/^\d+$/.test(rest[0] ?? '') || takeOf(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
+    text === null ? (/^\d+$/.test(rest[0] ?? '') || parseNamedChoice(rest[0] ?? '') !== undefined ? rest[1] : undefined) : rest[0];
   if (extra !== undefined)
     return usage(
       `unexpected argument "${extra}" for skein memory resolve`,
-      `skein memory resolve ${begin} --text 'corrected text'`,
+      `skein memory resolve ${idPrefix} --text 'corrected text'`,
     );
   const open = await opened.conflicts();
-  const fitting = open.filter(({ id }) => begin !== '' && id.startsWith(begin));
-  if (fitting.length !== 1) {
+  const matching = open.filter(({ id }) => idPrefix !== '' && id.startsWith(idPrefix));
+  if (matching.length !== 1) {
     const what =
-      begin === ''
+      idPrefix === ''
         ? 'skein memory resolve requires a conflict id'
-        : fitting.length === 0
-          ? `no open conflict has an id that begins with "${begin}"`
-          : `${fitting.length} open conflicts have ids that begin with "${begin}"`;
+        : matching.length === 0
+          ? `no open conflict has an id that begins with "${idPrefix}"`
+          : `${matching.length} open conflicts have ids that begin with "${idPrefix}"`;
     return usage(what, 'skein memory conflicts');
   }
-  const conflict = fitting[0]!;
-  const verdict = text === null || text.trim() === '' ? verdictOf(rest.join(' '), conflict) : { text };
-  if (typeof verdict === 'string') return usage(verdict, `skein memory resolve ${begin} 1, or --text 'corrected text'`);
+  const conflict = matching[0]!;
+  const verdict = text === null || text.trim() === '' ? parseVerdict(rest.join(' '), conflict) : { text };
+  if (typeof verdict === 'string') return usage(verdict, `skein memory resolve ${idPrefix} 1, or --text 'corrected text'`);
   const answer = await opened.say(memory.ResolveIntent, { conflict: conflict.id, verdict });
   if (!answer.ok) return refused(answer);
   const document = { schema: 'skein.memory-resolved.v1', conflict: conflict.id, about: conflict.about, verdict };
   return done(
-    say(document, (style) => [
+    print(document, (style) => [
       `${symbol(style, 'landed')} ${clean(conflict.about)}: resolved; other replicas of ${conflict.scope} get the result at the next sync`,
     ]),
   );
 }
 
 /** Returns the verdict, or an error message. A word that looks like a mistaken choice is not taken as the corrected text. */
-function verdictOf(choice: string, { sides }: memory.Conflict): memory.Verdict | string {
-  const choices = `choose a resolution: 1 to ${sides.length}, ${TAKES.join(', ')}, or the corrected text`;
+function parseVerdict(choice: string, { sides }: memory.Conflict): memory.Verdict | string {
+  const choices = `choose a resolution: 1 to ${sides.length}, ${NAMED_CHOICES.join(', ')}, or the corrected text`;
   const word = choice.trim().toLowerCase();
-  const take = takeOf(word);
+  const take = parseNamedChoice(word);
   if (take !== undefined) return { take };
   if (/^\d{1,2}$/.test(word)) return Number(word) >= 1 && Number(word) <= sides.length ? { side: Number(word) - 1 } : choices;
-  const near = nearest(word, TAKES);
+  const near = nearest(word, NAMED_CHOICES);
   if (near !== null) return `"${choice}" is not a choice; did you mean ${near}?`;
   return word === '' || MISTAKEN.test(word) ? choices : { text: choice };
 }
 
-function takeOf(word: string): (typeof TAKES)[number] | undefined {
+function parseNamedChoice(word: string): (typeof NAMED_CHOICES)[number] | undefined {
   // The question of a conflict offers capitalized choices, such as `Local`.
-  return TAKES.find((each) => each === word.toLowerCase());
+  return NAMED_CHOICES.find((each) => each === word.toLowerCase());
 }
 
 /**
  * Resolves a conflict with the `--on-conflict` command. The command reads the conflict as JSON on stdin and prints a choice as
  * for `resolve`, or nothing to leave it open. Returns whether it was resolved.
  */
-export async function decided(
+export async function resolveWithCommand(
   opened: Pick<MemoryAccess, 'resolve'>,
   conflict: memory.Conflict,
   command: string,
 ): Promise<boolean> {
   const input = JSON.stringify(conflict);
-  const asked = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: DECISION_MS, killSignal: 'SIGKILL' });
+  const result = spawnSync('/bin/sh', ['-c', command], { input, encoding: 'utf8', timeout: COMMAND_TIMEOUT_MS, killSignal: 'SIGKILL' });
   const failure = (what: string): Error => new Error(`${command} ${what}; conflict ${conflict.id.slice(0, 8)} stays open`);
   // oxlint-disable-next-line typescript/no-unnecessary-type-assertion -- `Error` has no `code`
-  if ((asked.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')
-    throw failure(`did not finish within ${DECISION_MS / 1000} s`);
-  if (asked.status !== 0) throw failure(`exited with ${asked.status ?? asked.signal}: ${asked.stderr.trim().slice(-500)}`);
-  const choice = asked.stdout.trim();
+  if ((result.error as NodeJS.ErrnoException | undefined)?.code === 'ETIMEDOUT')
+    throw failure(`did not finish within ${COMMAND_TIMEOUT_MS / 1000} s`);
+  if (result.status !== 0) throw failure(`exited with ${result.status ?? result.signal}: ${result.stderr.trim().slice(-500)}`);
+  const choice = result.stdout.trim();
   if (choice === '') return false;
-  const verdict = verdictOf(choice, conflict);
+  const verdict = parseVerdict(choice, conflict);
   if (typeof verdict === 'string') throw failure(`printed "${choice}": ${verdict}`);
   await opened.resolve(conflict.id, verdict);
   return true;

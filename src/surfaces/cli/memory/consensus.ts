@@ -6,21 +6,21 @@ import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean, symbol } from '../../shared/terminal.ts';
-import { optionsOf } from './group.ts';
+import { memoryOpenOptions } from './group.ts';
 import { readStatement } from './learn.ts';
-import { done, ID, noId } from './outcomes.ts';
-import type { Say } from './output.ts';
+import { done, MEMORY_ID, invalidMemoryId } from './outcomes.ts';
+import type { PrintResult } from './output.ts';
 import { refuseIfOpen, type Target, withMemory } from './targets.ts';
 
 interface Context {
   readonly words: readonly string[];
   readonly flags: Parsed;
   readonly surface: Surface;
-  readonly say: Say;
+  readonly say: PrintResult;
 }
 
-export async function asMember(action: string, target: Target, context: Context): Promise<Outcome<ExitCode>> {
-  const { words, flags, surface, say } = context;
+export async function runConsensusCommand(action: string, target: Target, context: Context): Promise<Outcome<ExitCode>> {
+  const { words, flags, surface, say: print } = context;
   const group = storedGroup(target.options);
   if (group === null)
     return usage(`the memory in ${target.options.home} has no consensus group`, 'skein memory group paxos --member CARD ...');
@@ -34,9 +34,9 @@ export async function asMember(action: string, target: Target, context: Context)
   const timeoutMs = flags.number('timeout');
   const wait = timeoutMs === null ? {} : { timeoutMs };
   const id = action === 'agreement' ? (words[0] ?? '') : flags.text('replaces');
-  if (id !== null && !ID.test(id)) return noId(id);
+  if (id !== null && !MEMORY_ID.test(id)) return invalidMemoryId(id);
   const report = async (opened: MemoryAccess, proposal: string): Promise<Outcome<ExitCode>> =>
-    done(printed(await opened.agreement(proposal, wait), say));
+    done(printAgreement(await opened.agreement(proposal, wait), print));
   if (action === 'agreement') return withMemory(member, (opened) => report(opened, id!));
   if ((flags.text('scope') ?? 'universal') !== 'universal')
     return usage('--consensus applies only to the scope universal', 'leave out --scope');
@@ -49,15 +49,15 @@ export async function asMember(action: string, target: Target, context: Context)
 }
 
 /** Keeps the memory open until a signal arrives, so that it takes part in the group's votes. */
-async function vote(target: Target, protocol: string, { surface, say }: Context): Promise<Outcome<ExitCode>> {
+async function vote(target: Target, protocol: string, { surface, say: print }: Context): Promise<Outcome<ExitCode>> {
   await refuseIfOpen(target, 'vote');
   const ended = Promise.withResolvers<Error | null>();
   const unlisten = surface.onSignal(() => ended.resolve(null));
   const stopTicking = surface.every(3_600_000, () => {}); // keeps the process alive
   try {
-    const opened = await openMemory({ ...optionsOf(target), onFailed: ended.resolve });
+    const opened = await openMemory({ ...memoryOpenOptions(target), onFailed: ended.resolve });
     const { address } = opened.identity;
-    say({ schema: 'skein.memory-voting.v1', protocol, address }, () => [`voting by ${protocol} as ${address}; Ctrl-C stops`]);
+    print({ schema: 'skein.memory-voting.v1', protocol, address }, () => [`voting by ${protocol} as ${address}; Ctrl-C stops`]);
     const failure = await ended.promise;
     await opened.close();
     if (failure !== null) throw failure;
@@ -68,10 +68,10 @@ async function vote(target: Target, protocol: string, { surface, say }: Context)
   }
 }
 
-function printed(agreement: Agreement, say: Say): ExitCode {
+function printAgreement(agreement: Agreement, print: PrintResult): ExitCode {
   const { id, status, winner, detail } = agreement;
   const next = status === 'lost' ? `add --replaces ${winner} to replace it` : `skein memory agreement ${id}`;
-  say({ schema: 'skein.memory-agreement.v1', ...agreement }, (style) =>
+  print({ schema: 'skein.memory-agreement.v1', ...agreement }, (style) =>
     status === 'agreed'
       ? [`${symbol(style, 'landed')} ${detail}`]
       : [`${style.paint('alarm', 'skein:')} ${clean(detail)}`, `${style.paint('dim', 'next:')}  ${next}`],

@@ -5,7 +5,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 
 const STEP_MS = 30_000; // works in steps, because a request to a program that has the memory open can time out
 
@@ -14,13 +14,13 @@ export async function embed(
   opened: MemoryAccess,
   _words: readonly string[],
   _flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   let status = await opened.embed({ timeoutMs: STEP_MS });
   // oxlint-disable-next-line no-await-in-loop -- one step after another
   while (status.pending > 0 && status.error === null) status = await opened.embed({ timeoutMs: STEP_MS });
   const { model, embedded, pending, rejected, error } = status;
-  say({ schema: 'skein.memory-embedded.v1', ...status }, () => [
+  print({ schema: 'skein.memory-embedded.v1', ...status }, () => [
     clean(`${memories(embedded)} embedded with ${model}`),
     ...(rejected === 0 ? [] : [`the model rejected ${memories(rejected)}, which recall finds by keywords only`]),
     ...(error === null ? [] : [clean(`${error}; ${memories(pending)} left: run skein memory embed again to continue`)]),

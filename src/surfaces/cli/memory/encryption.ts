@@ -3,22 +3,22 @@
  * store it. A scope that replicas share is a federation, and `sealed` marks an encrypted one.
  */
 import type { Card, MemoryAccess } from '../../../features/memory/index.ts';
-import { wholeScope } from '../../../operations/memory/targets.ts';
+import { expandScopeName } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { plural, symbol } from '../../shared/terminal.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 
 /** Prints this replica's card: the public identity with which others add it to a scope. */
 export async function card(
   opened: MemoryAccess,
   _words: readonly string[],
   _flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const word = opened.card;
-  return { ok: true, value: say({ schema: 'skein.memory-card.v1', card: word }, () => [word]) };
+  const cardText = opened.card;
+  return { ok: true, value: print({ schema: 'skein.memory-card.v1', card: cardText }, () => [cardText]) };
 }
 
 /** Creates an encrypted scope, or adds members and relays to an existing one. */
@@ -26,7 +26,7 @@ export async function encrypt(
   opened: MemoryAccess,
   words: readonly string[],
   flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const { readCard } = await import('../../../features/memory/index.ts');
   const [name = ''] = words;
@@ -38,9 +38,9 @@ export async function encrypt(
   }
   const invited: (readonly [Card, 'member' | 'relay'])[] = [];
   for (const role of ['member', 'relay'] as const) {
-    for (const word of flags.all(role)) {
-      const read = readCard(word);
-      if (read === null) return usage(`"${word.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
+    for (const cardText of flags.all(role)) {
+      const read = readCard(cardText);
+      if (read === null) return usage(`"${cardText.slice(0, 40)}" is not a valid card`, 'run skein memory card on the other replica');
       invited.push([read, role]);
     }
   }
@@ -52,7 +52,7 @@ export async function encrypt(
   const count = (role: string): number => invited.filter(([, each]) => each === role).length;
   return {
     ok: true,
-    value: say({ schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') }, (style) => [
+    value: print({ schema: 'skein.memory-sealed.v1', scope, members: count('member'), relays: count('relay') }, (style) => [
       `${symbol(style, 'landed')} ${scope} is encrypted; added ${plural(count('member'), 'member')} and ${plural(count('relay'), 'relay')}`,
       style.paint('dim', `skein memory learn 'text for members only' --scope ${name}`),
     ]),
@@ -64,20 +64,20 @@ export async function revoke(
   opened: MemoryAccess,
   words: readonly string[],
   flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const { readCard } = await import('../../../features/memory/index.ts');
-  const [who] = words;
+  const [member] = words;
   const scope = flags.text('scope');
-  if (who === undefined || scope === null) {
+  if (member === undefined || scope === null) {
     return usage('skein memory revoke requires a card or agent, and --scope', 'skein memory revoke CARD --scope notes');
   }
-  const name = await wholeScope(opened, scope);
-  const host = readCard(who)?.host ?? who;
+  const name = await expandScopeName(opened, scope);
+  const host = readCard(member)?.host ?? member;
   await opened.revoke(name.slice('collective/'.length), host);
   return {
     ok: true,
-    value: say({ schema: 'skein.memory-revoked.v1', scope: name, who: host }, (style) => [
+    value: print({ schema: 'skein.memory-revoked.v1', scope: name, who: host }, (style) => [
       `${symbol(style, 'landed')} revoked ${host}: it cannot read what members write to ${name} after they have synced this change`,
     ]),
   };

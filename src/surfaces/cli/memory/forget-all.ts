@@ -4,24 +4,24 @@ import { forgetMemory } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/context/pending-memories.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { runLine } from './forget.ts';
-import type { Say } from './output.ts';
+import { quotingRunWarning } from './forget.ts';
+import type { PrintResult } from './output.ts';
 import { openError, type Target } from './targets.ts';
 
 /**
- * Deletes nothing if one of the memories is open. With `ofRuns`, it also marks earlier runs so that they are not learned again.
+ * Deletes nothing if one of the memories is open. With `includesRuns`, it also marks earlier runs so that they are not learned again.
  */
-export async function forgetAll(home: string, targets: readonly Target[], ofRuns: boolean, say: Say): Promise<ExitCode> {
+export async function forgetAll(home: string, targets: readonly Target[], includesRuns: boolean, print: PrintResult): Promise<ExitCode> {
   const open = targets.find(({ stored }) => stored !== null && stored.pid !== null);
   if (open !== undefined) throw openError(open, 'forget --all');
   for (const { options } of targets) forgetMemory(options);
-  if (ofRuns && basename(home) === '.skein') await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
+  if (includesRuns && basename(home) === '.skein') await (await import('../../../features/run/index.ts')).forgetRuns(dirname(home));
   const hosts = targets.flatMap(({ options }) => options.host ?? []);
   const names = [...(hosts.length < targets.length ? ['this memory'] : []), ...hosts.map((host) => `the memory "${host}"`)];
   const runs = hosts.length < targets.length ? runsThatUsed(home, null) : [];
   const quoting = runs.length === 0 ? {} : { runs };
-  return say({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts, ...quoting }, () => [
+  return print({ schema: 'skein.memory-forgotten.v1', home, forgotten: targets.length > 0, hosts, ...quoting }, () => [
     targets.length > 0 ? clean(`deleted ${names.join(', ')}; other replicas keep their data`) : 'there is no memory to delete',
-    ...runs.map(runLine),
+    ...runs.map(quotingRunWarning),
   ]);
 }

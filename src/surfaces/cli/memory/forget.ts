@@ -8,8 +8,8 @@ import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
-import { done, ID, nameOf, noId, noMemory, tryWith } from './outcomes.ts';
-import type { Say } from './output.ts';
+import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, tryWithMemory } from './outcomes.ts';
+import type { PrintResult } from './output.ts';
 import { refuseIfOpen, type Target } from './targets.ts';
 
 /** Exits with 1 if anything is left. A memory that cannot be opened fails the command, because it may contain the text. */
@@ -17,14 +17,14 @@ export async function forget(
   home: string,
   targets: readonly Target[],
   words: readonly string[],
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
-  const wrong = words.find((word) => !ID.test(word));
-  if (wrong !== undefined) return noId(wrong);
+  const invalidId = words.find((word) => !MEMORY_ID.test(word));
+  if (invalidId !== undefined) return invalidMemoryId(invalidId);
   const ids = [...new Set(words)];
   const outcomes = await Promise.all(
     targets.map((target) =>
-      tryWith<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forget(ids, 'forgotten by a person') })),
+      tryWithMemory<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forget(ids, 'forgotten by a person') })),
     ),
   );
   const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
@@ -37,31 +37,31 @@ export async function forget(
       const count = results.filter((each) => each.erased.includes(id)).length;
       return `${id} was erased from ${plural(count, 'other memory', 'other memories')}`;
     });
-    return { ok: false, problem: { ...failed.problem, details: [...details, ...notErased.map(keptLine)] } };
+    return { ok: false, problem: { ...failed.problem, details: [...details, ...notErased.map(notErasedLine)] } };
   }
   const kept = notErased.map(({ id }) => id);
   const missing = ids.filter((id) => !erased.includes(id) && !kept.includes(id));
-  if (missing.length === ids.length) return noMemory(missing.join(' or '));
+  if (missing.length === ids.length) return memoryNotFound(missing.join(' or '));
   const copies = results.reduce((sum, each) => sum + each.copies, 0);
   const runs = runsThatUsed(home, erased);
   const lists = { erased, copies, missing, kept, notErased, recipients, sameText, ...(runs.length === 0 ? {} : { runs }) };
-  say({ schema: 'skein.memory-forgotten.v1', id: ids[0], ...lists }, () => [
+  print({ schema: 'skein.memory-forgotten.v1', id: ids[0], ...lists }, () => [
     ...erased.map((id) => `forgot ${id}; other replicas of its scope forget it at the next sync`),
     ...(copies === 0 ? [] : [`also erased ${plural(copies, 'copy', 'copies')}`]),
-    ...recipients.map((agent) => `${nameOf(agent)} was given a copy, which is erased when you next sync with each other`),
+    ...recipients.map((agent) => `${authorName(agent)} was given a copy, which is erased when you next sync with each other`),
     ...sameText.map((id) => `${id} is a separate memory with the same text: skein memory forget ${id}`),
-    ...runs.map(runLine),
+    ...runs.map(quotingRunWarning),
     ...missing.map((id) => `not erased: there is no memory ${id} here`),
-    ...notErased.map(keptLine),
+    ...notErased.map(notErasedLine),
   ]);
   return done(missing.length + kept.length === 0 ? 0 : 1);
 }
 
 /** Exits with 1 if anything is left. */
-export async function forgetUser(targets: readonly Target[], user: string, say: Say): Promise<Outcome<ExitCode>> {
+export async function forgetUser(targets: readonly Target[], user: string, print: PrintResult): Promise<Outcome<ExitCode>> {
   const outcomes = await Promise.all(
     targets.map((target) =>
-      tryWith<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forgetUser(user, 'forgotten by a person') })),
+      tryWithMemory<Erasure>(target, async (opened) => ({ ok: true, value: await opened.forgetUser(user, 'forgotten by a person') })),
     ),
   );
   const failed = outcomes.find((outcome) => !outcome.ok);
@@ -69,23 +69,23 @@ export async function forgetUser(targets: readonly Target[], user: string, say: 
   const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
   const [erased, sameText] = [results.flatMap((each) => each.erased), results.flatMap((each) => each.sameText)];
   const kept = results.flatMap((each) => each.kept);
-  say({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText }, () => [
+  print({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText }, () => [
     `forgot ${plural(erased.length, 'memory', 'memories')} of this user; skein forget --user also erases their messages, state and outputs`,
     ...sameText.map((id) => `${id} is a common memory with the same text: skein memory forget ${id}`),
-    ...kept.map(keptLine),
+    ...kept.map(notErasedLine),
   ]);
   return done(kept.length === 0 ? 0 : 1);
 }
 
-export function runLine(run: string): string {
+export function quotingRunWarning(run: string): string {
   return `the transcripts and records of run ${run} may quote what was erased, and cannot be edited: skein runs drop ${run}`;
 }
 
-export function keptLine({ id, reason, message }: KeptMemory): string {
+export function notErasedLine({ id, reason, message }: KeptMemory): string {
   return clean(`not erased: ${id}: ${message}${reason === 'in-use' ? `; to erase it anyway: skein memory forget ${id}` : ''}`);
 }
 
-export async function forgetScope(targets: readonly Target[], scope: string, say: Say): Promise<Outcome<ExitCode>> {
+export async function forgetScope(targets: readonly Target[], scope: string, print: PrintResult): Promise<Outcome<ExitCode>> {
   // Change only the first memory, because a named one may belong to the agent that owns the scope.
   const [target, ...others] = targets;
   const hosts = others.flatMap(({ options }) => options.host ?? []);
@@ -100,7 +100,7 @@ export async function forgetScope(targets: readonly Target[], scope: string, say
   const plain = options.host !== undefined && stored?.isEncrypted === false ? { passphrase: '' } : {};
   const count = await dropScope({ ...options, ...plain }, scope);
   return done(
-    say({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count, otherHosts: hosts }, () => [
+    print({ schema: 'skein.memory-scope-forgotten.v1', scope, memories: count, otherHosts: hosts }, () => [
       clean(`removed ${plural(count, 'memory', 'memories')} of ${scope} from this replica; their owner keeps them`),
       ...(hosts.length === 0 ? [] : [clean(`other memories here were not changed: ${hosts.join(', ')}; select one with --host`)]),
     ]),

@@ -4,13 +4,13 @@ import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import { bytes, plural } from '../../shared/terminal.ts';
-import { keptLine } from './forget.ts';
+import { notErasedLine } from './forget.ts';
 import { DAY_MS, done } from './outcomes.ts';
 
 /** Copies of the erased memories are kept, because a consolidated memory must outlive the archived ones that it replaced. */
-export async function gc(opened: MemoryAccess, _words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function gc(opened: MemoryAccess, _words: readonly string[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
   const days = Number(flags.text('days') ?? 90);
   if (!(days >= 0)) return usage(`--days ${flags.text('days')} is not a number of days`, '--days 90');
   const old = await opened.archivedBefore(Math.max(0, Date.now() - days * DAY_MS));
@@ -25,11 +25,11 @@ export async function gc(opened: MemoryAccess, _words: readonly string[], flags:
   await opened.settled({ cut: true });
   const { bytes: left } = await opened.stats();
   const erased = old.length - notErased.length;
-  say({ schema: 'skein.memory-gc.v1', erased, days, bytes: left, notErased }, () => [
+  print({ schema: 'skein.memory-gc.v1', erased, days, bytes: left, notErased }, () => [
     old.length === 0
       ? `nothing was archived for more than ${plural(days, 'day')}; ${bytes(left)} in use`
       : `${plural(erased, 'memory', 'memories')} archived for more than ${plural(days, 'day')} erased; ${bytes(left)} in use`,
-    ...notErased.map(keptLine),
+    ...notErased.map(notErasedLine),
   ]);
   return done(notErased.length === 0 ? 0 : 1);
 }

@@ -16,7 +16,7 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import { refuseIfOpen, type Target, withMemory } from './targets.ts';
 
 const PROTOCOLS: readonly ConsensusGroup['protocol'][] = ['raft', 'paxos', 'pbft'];
@@ -24,7 +24,7 @@ const HOST_NAME = /^\w[\w.-]{0,31}$/;
 const EXAMPLE = 'skein memory group paxos --member CARD --member CARD --member CARD';
 
 /** Every listed memory of this state directory joins the group. A memory that is listed by host name is created if necessary. */
-export async function group(home: string, [word]: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function group(home: string, [word]: readonly string[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
   const protocol = PROTOCOLS.find((each) => each === word);
   if (protocol === undefined)
     return usage(
@@ -33,13 +33,13 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
     );
   const given = flags.all('member');
   if (given.length === 0) return usage('skein memory group requires a --member for each member, including this one', EXAMPLE);
-  const wrong = given.find((each) => readCard(each) === null && !HOST_NAME.test(each));
-  if (wrong !== undefined)
-    return usage(`"${wrong.slice(0, 40)}" is neither a card nor a host name`, 'run skein memory card on that member');
+  const invalid = given.find((each) => readCard(each) === null && !HOST_NAME.test(each));
+  if (invalid !== undefined)
+    return usage(`"${invalid.slice(0, 40)}" is neither a card nor a host name`, 'run skein memory card on that member');
   const repeated = given.find((each, i) => given.indexOf(each) !== i);
   if (repeated !== undefined) return usage(`the member "${repeated.slice(0, 60)}" is listed twice`, EXAMPLE);
-  const wanted = flags.number('quorum');
-  const problem = groupProblem(protocol, given.length, wanted ?? undefined);
+  const requestedQuorum = flags.number('quorum');
+  const problem = groupProblem(protocol, given.length, requestedQuorum ?? undefined);
   if (problem !== null) return usage(problem, 'skein help memory');
 
   const existing = memoryTargets(home);
@@ -58,12 +58,12 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
   }
   if (local.length === 0)
     return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
-  const consensus = { protocol, members, ...(wanted === null ? {} : { quorum: wanted }) };
-  for (const target of local) await (await openMemory({ ...optionsOf(target), consensus, brief: true })).close();
+  const consensus = { protocol, members, ...(requestedQuorum === null ? {} : { quorum: requestedQuorum }) };
+  for (const target of local) await (await openMemory({ ...memoryOpenOptions(target), consensus, brief: true })).close();
   /* oxlint-enable no-await-in-loop */
   const { quorum } = storedGroup(local[0]!.options)!;
   return done(
-    say({ schema: 'skein.memory-group.v1', protocol, quorum, members }, (style) => [
+    print({ schema: 'skein.memory-group.v1', protocol, quorum, members }, (style) => [
       `${symbol(style, 'landed')} joined a ${protocol} group: ${quorum} of its ${members.length} members must agree`,
       style.paint('dim', 'keep each member running with skein memory vote, then use skein memory learn --consensus'),
     ]),
@@ -71,6 +71,6 @@ export async function group(home: string, [word]: readonly string[], flags: Pars
 }
 
 /** The options for opening a memory. An unencrypted named memory gets no passphrase, which would encrypt it. */
-export function optionsOf({ options, stored }: Target): MemoryOptions {
+export function memoryOpenOptions({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

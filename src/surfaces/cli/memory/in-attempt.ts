@@ -8,9 +8,9 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { givenFlags } from './arguments.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 
-export async function inAttempt(socket: string, flags: Parsed, say: Say): Promise<ExitCode> {
+export async function runInAttempt(socket: string, flags: Parsed, print: PrintResult): Promise<ExitCode> {
   const [action, ...words] = flags.words;
   if ((action !== 'recall' && action !== 'learn') || givenFlags(flags).length > 0 || flags.text('host') !== null) {
     const what = 'in the clone of a task, skein memory has only recall and learn, without flags';
@@ -21,5 +21,5 @@ export async function inAttempt(socket: string, flags: Parsed, say: Say): Promis
     ? callMemoryTool(socket, 'recall', { question: given })
     : callMemoryTool(socket, 'propose', { text: given }));
   if (!ok) throw failure('refused', text, '');
-  return say({ schema: 'skein.task-memory.v1', text, found }, () => text.split('\n').map((line) => clean(line)));
+  return print({ schema: 'skein.task-memory.v1', text, found }, () => text.split('\n').map((line) => clean(line)));
 }

@@ -4,12 +4,12 @@ import { learnedDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { symbol } from '../../shared/terminal.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import type { Target } from './targets.ts';
 
-export async function learn(target: Target, words: readonly string[], flags: Parsed, say: Say): Promise<ExitCode> {
+export async function learn(target: Target, words: readonly string[], flags: Parsed, print: PrintResult): Promise<ExitCode> {
   const learned = await learnIn(target, readStatement(words, flags), flags.text('scope'));
-  return say(learnedDocument(learned), (style) => [
+  return print(learnedDocument(learned), (style) => [
     `${symbol(style, 'landed')} remembered in ${learned.scope}  ${style.paint('dim', learned.id)}`,
   ]);
 }

@@ -4,10 +4,10 @@ import type { Outcome } from '../../../platform/index.ts';
 import { recalledDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import type { Target } from './targets.ts';
 import { beside, clean, symbol, wrap } from '../../shared/terminal.ts';
-import { DAY_MS, done, nameOf } from './outcomes.ts';
+import { DAY_MS, done, authorName } from './outcomes.ts';
 
 /** The minimum and maximum of each numeric flag. */
 const RANGES = [
@@ -21,17 +21,17 @@ export async function recall(
   targets: readonly Target[],
   words: readonly string[],
   flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const numbers = new Map<string, number>();
-  for (const [name, least, most] of RANGES) {
+  for (const [name, min, max] of RANGES) {
     const text = flags.text(name);
     if (text === null) continue;
     const value = Number(text);
-    if (!(Number.isInteger(value) && value >= least && value <= most)) {
+    if (!(Number.isInteger(value) && value >= min && value <= max)) {
       return usage(
-        `--${name} ${text} is not a whole number from ${least} to ${most}`,
-        `skein memory recall WORDS --${name} ${least + 1}`,
+        `--${name} ${text} is not a whole number from ${min} to ${max}`,
+        `skein memory recall WORDS --${name} ${min + 1}`,
       );
     }
     numbers.set(name, value);
@@ -50,15 +50,15 @@ export async function recall(
   const recalled = await recallFrom(targets, request, flags.text('scope'));
   const { found, gaps } = recalled;
   return done(
-    say(recalledDocument(recalled), (style) => [
+    print(recalledDocument(recalled), (style) => [
       ...found.flatMap((each) => {
         const mark = each.contested
           ? style.paint('conflict', symbol(style, 'conflict'))
           : style.paint('dim', symbol(style, 'waiting'));
-        const who = `${each.why} ${symbol(style, 'between')} ${nameOf(each.author)}`;
+        const origin = `${each.why} ${symbol(style, 'between')} ${authorName(each.author)}`;
         return [
           ...beside(style, `${mark} `, 2, clean(each.text), 4),
-          ...wrap(style, clean(who), 2).map((line) => style.paint('dim', line)),
+          ...wrap(style, clean(origin), 2).map((line) => style.paint('dim', line)),
           style.paint(
             'dim',
             `  ${each.id} in ${each.scope}${each.host === undefined ? '' : ` of ${clean(each.host)}`}, ${Math.round(each.confidence / 10)} % confidence`,

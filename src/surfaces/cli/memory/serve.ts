@@ -18,13 +18,13 @@ export async function serve(options: MemoryOptions, flags: Parsed): Promise<Exit
     const next = "skein memory sync 'ssh host skein memory serve --home DIR' (on the other machine)";
     throw failure('usage', 'skein memory serve is the remote end of a sync and cannot run in a terminal', next);
   }
-  const shared = naming(sharing(options), flags.text('scope'));
-  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', trustedBy(flags));
+  const shared = withNamedScope(sharing(options), flags.text('scope'));
+  await syncOverStream({ readable: process.stdin, writable: process.stdout }, options, shared, 'serves', readTrust(flags));
   return 0;
 }
 
 /** Reads `--trust`, which lists the cards (public identities) of the accepted peers. */
-export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
+export function readTrust(flags: Parsed): Pick<SyncHooks, 'trust'> {
   const trust = flags.all('trust');
   if (trust.length === 1 && trust[0] === 'any') return { trust: 'any' };
   const invalid = trust.find((card) => readCard(card) === null);
@@ -33,7 +33,7 @@ export function trustedBy(flags: Parsed): Pick<SyncHooks, 'trust'> {
 }
 
 /** Calls `run`, and exports its trace spans if the `OTEL_*` variables ask for that. */
-export async function traced(surface: Surface, run: () => Promise<ExitCode>): Promise<ExitCode> {
+export async function withTraceExport(surface: Surface, run: () => Promise<ExitCode>): Promise<ExitCode> {
   const flush = await startTraceExport({ 'service.name': 'skein' }, (detail) => surface.stderr.write(`${detail}\n`));
   try {
     return await run();
@@ -43,7 +43,7 @@ export async function traced(surface: Surface, run: () => Promise<ExitCode>): Pr
 }
 
 /** Adds a scope that `--scope` gives by its full name to the scopes that are shared, regardless of the peer's identity. */
-export function naming(shared: Sharing, scope: string | null): Sharing {
+export function withNamedScope(shared: Sharing, scope: string | null): Sharing {
   if (scope?.includes('/') !== true) return shared;
   return (peer) => {
     const all = shared(peer);

@@ -5,11 +5,11 @@ import type { Outcome } from '../../../platform/index.ts';
 import { memory } from '../../../core/contracts/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import { beside, clean, symbol } from '../../shared/terminal.ts';
-import { done, ID, nameOf, noId, noMemory, refused } from './outcomes.ts';
+import { done, MEMORY_ID, authorName, invalidMemoryId, memoryNotFound, refused } from './outcomes.ts';
 
-export async function share(opened: MemoryAccess, words: readonly string[], flags: Parsed, say: Say): Promise<Outcome<ExitCode>> {
+export async function share(opened: MemoryAccess, words: readonly string[], flags: Parsed, print: PrintResult): Promise<Outcome<ExitCode>> {
   const [scope, other] = [await findScope(opened, flags.text('scope')), flags.text('with')];
   const id = words[0];
   if (id === undefined || (scope === null) === (other === null)) {
@@ -18,7 +18,7 @@ export async function share(opened: MemoryAccess, words: readonly string[], flag
       'skein memory share ID --scope universal, or --with agent:REALM/NAME',
     );
   }
-  if (!ID.test(id)) return noId(id);
+  if (!MEMORY_ID.test(id)) return invalidMemoryId(id);
   if (words.length > 1) {
     return usage(
       `skein memory share takes one memory id, but also got "${words[1]}"`,
@@ -32,10 +32,10 @@ export async function share(opened: MemoryAccess, words: readonly string[], flag
     scope !== null
       ? await opened.say(memory.PromoteIntent, { id, scope, ...transform })
       : await opened.say(memory.ShareIntent, { ids: [id], with: other!, permission: 'read', ...transform });
-  if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? noMemory(id) : refused(answer);
+  if (!answer.ok) return answer.reason === 'not-found' && answer.message.includes(id) ? memoryNotFound(id) : refused(answer);
   const to = scope ?? other!;
   return done(
-    say({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
+    print({ schema: 'skein.memory-shared.v1', id, with: to, copy: answer.id ?? null }, (style) => [
       `${symbol(style, 'landed')} ${scope === null ? 'offered a copy to' : 'copied to'} ${to}`,
     ]),
   );
@@ -46,17 +46,17 @@ export async function accept(
   opened: MemoryAccess,
   words: readonly string[],
   flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const offers = await opened.offers();
   if (words.length === 0) {
     return done(
-      say({ schema: 'skein.memory-offers.v1', offers }, (style) =>
+      print({ schema: 'skein.memory-offers.v1', offers }, (style) =>
         offers.length === 0
           ? ['no pending offers']
           : offers.flatMap(({ from, engrams }, i) => [
               ...engrams.flatMap(({ text }) => beside(style, `${style.paint('strong', String(i + 1))}  `, 3, clean(text), 6)),
-              style.paint('dim', `   from ${nameOf(from)}: skein memory accept ${i + 1} --confidence 80`),
+              style.paint('dim', `   from ${authorName(from)}: skein memory accept ${i + 1} --confidence 80`),
             ]),
       ),
     );
@@ -69,8 +69,8 @@ export async function accept(
   await opened.accept(offer, Math.round(percent * 10));
   const { share: id, from } = offer;
   return done(
-    say({ schema: 'skein.memory-accepted.v1', share: id, from, confidence: percent }, (style) => [
-      `${symbol(style, 'landed')} accepted, recorded as reported by ${nameOf(from)}`,
+    print({ schema: 'skein.memory-accepted.v1', share: id, from, confidence: percent }, (style) => [
+      `${symbol(style, 'landed')} accepted, recorded as reported by ${authorName(from)}`,
     ]),
   );
 }

@@ -3,12 +3,12 @@
  * memories, `contested` counts open conflicts, `equalAt` is when a peer was last in sync, and `sealed` means end-to-end
  * encrypted.
  */
-import { isOfAnother, type MemoryAccess } from '../../../features/memory/index.ts';
+import { isOtherAgentsScope, type MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { done } from './outcomes.ts';
@@ -17,13 +17,13 @@ export async function stats(
   opened: MemoryAccess,
   _words: readonly string[],
   _flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const found = await opened.stats();
   const offers = (await opened.offers()).length;
   const { health, peers, sync } = found;
   return done(
-    say(
+    print(
       {
         schema: 'skein.memory-stats.v1',
         ...found,
@@ -76,7 +76,7 @@ export async function scopes(
   opened: MemoryAccess,
   _words: readonly string[],
   _flags: Parsed,
-  say: Say,
+  print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const { scopes: all, peers } = await opened.stats();
   const sealed = new Map((await opened.federations()).map((each) => [`collective/${each.id}`, each]));
@@ -86,9 +86,9 @@ export async function scopes(
     readable: sealed.get(each.name)?.readable ?? true,
     holders: peers.filter(({ scope }) => scope === each.name).map(({ peer }) => peer),
   }));
-  const others = rows.filter(({ name }) => isOfAnother(opened.agent, name));
+  const others = rows.filter(({ name }) => isOtherAgentsScope(opened.agent, name));
   return done(
-    say({ schema: 'skein.memory-scopes.v1', scopes: rows }, (style) => [
+    print({ schema: 'skein.memory-scopes.v1', scopes: rows }, (style) => [
       ...table(
         style,
         rows.map(({ name, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
 import { shellWord } from '../../../core/kernel/index.ts';
-import { isOfFleet, selectMemories } from '../../../operations/memory/targets.ts';
+import { isFleetMemory, selectMemories } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { Target } from './targets.ts';
@@ -12,38 +12,38 @@ import type { Target } from './targets.ts';
  * Finds the peer memory in a directory. `isNew` means that the sync will create it, which is allowed only in a git clone, a
  * `.skein` or an empty directory.
  */
-export function peerIn(
+export function findSyncPeer(
   directory: string,
   own: MemoryOptions,
 ): Outcome<{ readonly options: MemoryOptions; readonly isNew: boolean }> {
   const nested = join(directory, '.skein');
-  const holds = (home: string): boolean => hasMemory(home) || hostNames(home).length > 0;
+  const hasMemories = (home: string): boolean => hasMemory(home) || hostNames(home).length > 0;
   const isProject = existsSync(nested) || existsSync(join(directory, '.git'));
-  const home = holds(nested) || (isProject && !holds(directory)) ? nested : directory;
+  const home = hasMemories(nested) || (isProject && !hasMemories(directory)) ? nested : directory;
   const targets = selectMemories(home, null);
   if (targets.length === 0) {
     if (basename(home) === '.skein' || readdirSync(home).length === 0)
       return { ok: true, value: { options: { home }, isNew: true } };
-    const back =
+    const reverseSource =
       own.host === undefined ? own.home : `skein memory serve --home ${shellWord(own.home)} --host ${shellWord(own.host)}`;
     return usage(
       `there is no memory in ${directory}`,
-      `to create a replica there: skein memory sync ${shellWord(back)} --home ${shellWord(directory)}`,
+      `to create a replica there: skein memory sync ${shellWord(reverseSource)} --home ${shellWord(directory)}`,
     );
   }
-  const fleets = targets.filter(isOfFleet);
+  const fleets = targets.filter(isFleetMemory);
   const isSelf = ({ options }: Target): boolean => options.home === own.home && options.host === own.host;
   const target =
     targets.find((one) => one.options.host === own.host && !isSelf(one)) ??
     targets.find(({ options }) => options.host === undefined) ??
     (fleets.length === 1 ? fleets[0] : targets.length === 1 ? targets[0] : undefined);
-  if (target !== undefined) return { ok: true, value: { options: optionsOf(target), isNew: false } };
+  if (target !== undefined) return { ok: true, value: { options: openOptions(target), isNew: false } };
   const hosts = targets.map(({ options }) => options.host!);
   const serve = `skein memory serve --home ${shellWord(home)} --host ${shellWord(hosts[0]!)}`;
   return usage(`${home} has several memories: ${hosts.join(', ')}`, `skein memory sync ${shellWord(serve)}`);
 }
 
 /** An unencrypted named memory gets no passphrase. That would encrypt it, and its own program may not have the passphrase. */
-function optionsOf({ options, stored }: Target): MemoryOptions {
+function openOptions({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

@@ -15,10 +15,10 @@ import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { bytes, type Cell, clean, plural, symbol, table } from '../../shared/terminal.ts';
-import { decided } from './conflicts.ts';
-import { naming, trustedBy } from './serve.ts';
-import { peerIn } from './sync-peer.ts';
-import { progressOn } from './sync-progress.ts';
+import { resolveWithCommand } from './conflicts.ts';
+import { withNamedScope, readTrust } from './serve.ts';
+import { findSyncPeer } from './sync-peer.ts';
+import { syncProgressDisplay } from './sync-progress.ts';
 
 export async function sync(
   options: MemoryOptions,
@@ -37,48 +37,48 @@ export async function sync(
   if (!isDirectory && !where.includes(' ')) {
     throw failure('usage', `${where} is neither a directory nor a command`, 'skein memory sync ../other-clone');
   }
-  const local = isDirectory ? peerIn(directory, options) : null;
+  const local = isDirectory ? findSyncPeer(directory, options) : null;
   if (local?.ok === false) throw new ProblemError(local.problem);
   const created = local?.value.isNew === true ? local.value.options.home : null;
   const scope = flags.text('scope');
   const shared = sharing(options);
   // Matches a short scope name: `universal`, `agent`, or the name under which a shared scope was created.
-  const called = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
+  const matchesScope = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
   const wanted: Sharing =
     scope === null || scope.includes('/')
-      ? naming(shared, scope)
+      ? withNamedScope(shared, scope)
       : (peer) => {
           const all = shared(peer);
           // Request it even if this replica has nothing in it yet.
-          const everybody = scope === 'universal' && !all.only ? [scope] : [];
-          return { ...all, scopes: [...new Set([...everybody, ...all.scopes.filter(called)])], only: true };
+          const universal = scope === 'universal' && !all.only ? [scope] : [];
+          return { ...all, scopes: [...new Set([...universal, ...all.scopes.filter(matchesScope)])], only: true };
         };
   const hook = flags.text('on-conflict');
-  let said = '';
-  let settled = 0;
+  let peerStderr = '';
+  let resolvedCount = 0;
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
-    const before = settled;
+    const before = resolvedCount;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
-    if (hook !== null) for (const each of await opened.conflicts()) if (await decided(opened, each, hook)) settled += 1;
-    return settled > before;
+    if (hook !== null) for (const each of await opened.conflicts()) if (await resolveWithCommand(opened, each, hook)) resolvedCount += 1;
+    return resolvedCount > before;
   };
-  const progress = progressOn(surface);
-  const hooks = { onSynced, onProgress: progress.show, ...trustedBy(flags) };
+  const progress = syncProgressDisplay(surface);
+  const hooks = { onSynced, onProgress: progress.show, ...readTrust(flags) };
   let result: StreamSync;
   try {
     if (local !== null) {
       const other = local.value.options;
-      const offered = naming(sharing(other), scope);
+      const offered = withNamedScope(sharing(other), scope);
       const [near, far] = duplexPair();
-      const both = (stream: Duplex) => ({ readable: stream, writable: stream });
-      const serving = syncOverStream(both(far), other, offered, 'serves');
-      const asking = syncOverStream(both(near), options, wanted, 'asks', hooks);
+      const asStreams = (stream: Duplex) => ({ readable: stream, writable: stream });
+      const serving = syncOverStream(asStreams(far), other, offered, 'serves');
+      const asking = syncOverStream(asStreams(near), options, wanted, 'asks', hooks);
       // The side that fails first reports the cause, and both must have closed before the command ends.
       // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
       [result] = await Promise.all([asking, serving]).finally(() => Promise.allSettled([asking, serving]));
     } else {
       const child = spawn('/bin/sh', ['-c', where], { stdio: ['pipe', 'pipe', 'pipe'] });
-      child.stderr.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(-2000)));
+      child.stderr.on('data', (chunk: Buffer) => (peerStderr = (peerStderr + chunk.toString()).slice(-2000)));
       const stream = { readable: child.stdout, writable: child.stdin };
       result = await syncOverStream(stream, options, wanted, 'asks', hooks).catch((error: unknown) => {
         child.kill();
@@ -87,7 +87,7 @@ export async function sync(
     }
   } catch (error) {
     progress.end();
-    const details = said.trim() === '' ? [] : said.trim().split('\n').slice(-3);
+    const details = peerStderr.trim() === '' ? [] : peerStderr.trim().split('\n').slice(-3);
     const what = `sync with ${where} failed: ${(error as Error).message}`;
     throw failure('missing', what, 'check the peer, then run the sync again; it resumes where it stopped', details);
   }

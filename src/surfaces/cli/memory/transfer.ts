@@ -2,19 +2,19 @@
 import { relative, resolve } from 'node:path';
 import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
-import { wholeScope } from '../../../operations/memory/targets.ts';
+import { expandScopeName } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
 import { clean, plural, symbol } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
-import type { Say } from './output.ts';
+import type { PrintResult } from './output.ts';
 
 export interface Transfer {
   readonly words: readonly string[];
   readonly flags: Parsed;
   readonly surface: Surface;
-  readonly say: Say;
+  readonly say: PrintResult;
   /** The address of the user, on whose behalf the memories are read and written. */
   readonly agent: string;
   /** The scope of imported entries that name none. */
@@ -43,11 +43,11 @@ async function importFiles(opened: MemoryAccess, given: Transfer, format: Format
   if (words.length === 0 || (words.length > 1 && words.includes('-')))
     return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
   const scope = flags.text('scope');
-  const source = words[0] === '-' ? process.stdin : words.map((word) => pathOf(surface, word));
+  const source = words[0] === '-' ? process.stdin : words.map((word) => resolveUserPath(surface, word));
   const options = { ...format, defaultScope, tags: flags.all('tag'), append: flags.on('append') };
   const result = await importMemories(opened, agent, source, {
     ...options,
-    ...(scope === null ? {} : { scope: await wholeScope(opened, scope) }),
+    ...(scope === null ? {} : { scope: await expandScopeName(opened, scope) }),
   });
   const { imported, skipped, replaced = 0, warnings } = result;
   return done(
@@ -69,9 +69,9 @@ async function exportFile(opened: MemoryAccess, given: Transfer, format: Format)
     ...(scope === null ? {} : { scopes: [scope] }),
   };
   // A memory's text can contain escape sequences.
-  const print = (text: string): void =>
+  const writeOutput = (text: string): void =>
     surface.stdout.write(surface.stdout.isTTY ? text.split('\n').map(clean).join('\n') : text);
-  const result = await exportMemories(opened, agent, file === '-' ? print : pathOf(surface, file), options);
+  const result = await exportMemories(opened, agent, file === '-' ? writeOutput : resolveUserPath(surface, file), options);
   const notes = result.withheld.map((each) =>
     clean(`left out ${each.scope} (${each.reason}); name it with --scope to export it`),
   );
@@ -88,6 +88,6 @@ async function exportFile(opened: MemoryAccess, given: Transfer, format: Format)
 }
 
 /** Resolves a path, but keeps it as the user wrote it where possible, because errors show it. */
-function pathOf({ cwd }: Surface, word: string): string {
+function resolveUserPath({ cwd }: Surface, word: string): string {
   return relative(cwd, process.cwd()) === '' ? word : resolve(cwd, word);
 }

@@ -5,53 +5,53 @@
 import {
   callMesh,
   MESH_SYNTHETIC,
-  type DeskAnswer,
-  type DeskRequest,
+  type MeshCommandReply,
+  type MeshCommandRequest,
   meshIsLive,
   type MeshTop,
 } from '../../../features/mesh/index.ts';
-import { targetWord } from '../../../operations/mesh-targets.ts';
-import { meshPlace, type Problem } from '../../../platform/index.ts';
+import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
+import { findProjectRoot, type Problem } from '../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import { meshDocument } from '../../shared/documents.ts';
 import type { Quorum, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { meshFrame, meshNews } from './view.ts';
-import { refusalToLoosen } from '../confirmation.ts';
+import { confirmRelaxation } from '../confirmation.ts';
 import { Painter } from '../run/progress.ts';
-import { emit, type ExitCode, styleOf, type Surface, wantsJson } from '../../shared/surface.ts';
+import { emit, type ExitCode, streamStyle, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 type Members = typeof import('./members.ts');
 
 /** Commands whose plan is shown before they are carried out. */
-const PLANNED = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
-const LOOSENS = new Set(['thaw', 'add', 'include']);
+const PLANNED_COMMANDS = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
+const RELAXING_COMMANDS = new Set(['thaw', 'add', 'include']);
 
 const FOLLOW_MS = 500;
-const LOOK_MS = 1_000;
+const REFRESH_MS = 1_000;
 
 /**
  * Outside a repository, `skein freeze` and `thaw` apply to the mesh that runs in this directory. Returns null in a repository, or
  * if no mesh runs.
  */
 export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface: Surface): Promise<ExitCode | null> {
-  if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(meshPlace(surface.cwd))) return null;
-  return askMesh({ verb, target: targetWord(flags.words[0]) ?? 'mesh' }, flags, surface);
+  if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(findProjectRoot(surface.cwd))) return null;
+  return askMesh({ verb, target: normalizeMeshTarget(flags.words[0]) ?? 'mesh' }, flags, surface);
 }
 
 /** Runs `broadcast`, `ask` or `delegate`, with the target, timing and priority from the flags. */
-export async function askAgents(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function askAgents(request: MeshCommandRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
-  const [target, capability] = [targetWord(flags.text('to') ?? undefined), flags.text('capability')];
+  const [target, capability] = [normalizeMeshTarget(flags.text('to') ?? undefined), flags.text('capability')];
   const [quorum, at] = [flags.value<Quorum>('quorum'), flags.value<TargetTime>('at')?.(surface.now()) ?? null];
   const stages = flags.value<string[]>('stages') ?? undefined;
-  const strategy = flags.value<DeskRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
+  const strategy = flags.value<MeshCommandRequest['strategy']>('strategy') ?? (stages === undefined ? undefined : 'pipeline');
   if (stages !== undefined && strategy !== 'pipeline')
     throw failure('usage', `--stages requires the pipeline strategy, not ${strategy}`, `skein help ${request.verb}`);
   if (quorum !== null && request.verb === 'delegate' && [undefined, 'direct', 'pipeline'].includes(strategy))
     throw failure('usage', '--quorum needs a --strategy that addresses every agent', 'skein help delegate');
-  const asked: DeskRequest = {
+  const asked: MeshCommandRequest = {
     ...request,
     text: flags.words.join(' '),
     ...(target === undefined ? {} : { target }),
@@ -74,111 +74,111 @@ export async function askAgents(request: DeskRequest, flags: Parsed, surface: Su
  * Otherwise returns null. `isMember` means that the argument cannot be a target of a numbered mesh, so a running fleet takes
  * precedence.
  */
-export async function membersInstead(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
+export async function memberCommandsIfFleet(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
   const isNamed = flags.text('fleet') !== null || flags.text('store') !== null;
-  if (!isNamed && !isMember && meshIsLive(meshPlace(surface.cwd))) return null;
+  if (!isNamed && !isMember && meshIsLive(findProjectRoot(surface.cwd))) return null;
   const members = await import('./members.ts');
   return isNamed || (await members.hasFleet(flags, surface)) ? members : null;
 }
 
 /** Sends one request and prints the answer. Exits with 1 if the mesh could not carry it out. */
-export async function askMesh(request: DeskRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function askMesh(request: MeshCommandRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const place = meshPlace(surface.cwd);
-  const members = request.verb === 'status' && request.target === 'mesh' ? await membersInstead(flags, surface) : null;
+  const place = findProjectRoot(surface.cwd);
+  const members = request.verb === 'status' && request.target === 'mesh' ? await memberCommandsIfFleet(flags, surface) : null;
   if (members !== null) return members.listMembers(flags, surface);
-  if (PLANNED.has(request.verb)) {
+  if (PLANNED_COMMANDS.has(request.verb)) {
     const plan = unwrap(await callMesh(place, { ...request, plan: true }));
-    if (!plan.ok || flags.on('dry-run')) return say(request.verb, plan, json, surface);
-    const would = plan.says.map(({ text }) => text);
-    if (LOOSENS.has(request.verb) && !flags.on('yes')) {
-      const refused = await refusalToLoosen(flags, surface, would);
+    if (!plan.ok || flags.on('dry-run')) return printAnswer(request.verb, plan, json, surface);
+    const planLines = plan.says.map(({ text }) => text);
+    if (RELAXING_COMMANDS.has(request.verb) && !flags.on('yes')) {
+      const refused = await confirmRelaxation(flags, surface, planLines);
       if (refused !== null) throw new ProblemError(refused);
     } else {
       const style = { width: Math.max(40, surface.stderr.columns) } as Style;
-      for (const text of would) surface.stderr.write(`${wrap(style, clean(text), 0).join('\n')}\n`);
+      for (const text of planLines) surface.stderr.write(`${wrap(style, clean(text), 0).join('\n')}\n`);
     }
   }
   const answer = unwrap(await callMesh(place, request));
   const { jobs = [] } = answer;
-  if (jobs.length === 0 || request.verb === 'jobs') return say(request.verb, answer, json, surface);
-  return follow(request.verb, answer, jobs, place, json, surface);
+  if (jobs.length === 0 || request.verb === 'jobs') return printAnswer(request.verb, answer, json, surface);
+  return followJobs(request.verb, answer, jobs, place, json, surface);
 }
 
 /**
- * Redraws the mesh's status every second until `left` resolves, and prints events above it. Returns the problem if the mesh
+ * Redraws the mesh's status every second until `stopped` resolves, and prints events above it. Returns the problem if the mesh
  * becomes unreachable, and otherwise null.
  */
-export async function watchMesh(surface: Surface, left: Promise<unknown>): Promise<Problem | null> {
+export async function watchMesh(surface: Surface, stopped: Promise<unknown>): Promise<Problem | null> {
   const painter = new Painter((text) => surface.stdout.write(text));
-  const style = styleOf(surface, surface.stdout);
-  const gone = left.then(() => 'left' as const);
+  const style = streamStyle(surface, surface.stdout);
+  const gone = stopped.then(() => 'left' as const);
   let before: MeshTop | null = null;
   for (;;) {
     // oxlint-disable-next-line no-await-in-loop -- one look after another
-    const answer = await callMesh(meshPlace(surface.cwd), { verb: 'top' });
+    const answer = await callMesh(findProjectRoot(surface.cwd), { verb: 'top' });
     if (!answer.ok) return answer.problem;
     const top = answer.value.data as MeshTop;
     painter.paint(meshNews(before, top, style), meshFrame(top, top.at, style));
     before = top;
     // oxlint-disable-next-line no-await-in-loop
-    if ((await Promise.race([gone, once(surface, LOOK_MS)])) === 'left') return null;
+    if ((await Promise.race([gone, delay(surface, REFRESH_MS)])) === 'left') return null;
   }
 }
 
 /** Polls the jobs and their later stages until all have ended. A signal stops the polling, and the jobs continue. */
-async function follow(
-  verb: string,
-  begun: DeskAnswer,
+async function followJobs(
+  command: string,
+  initial: MeshCommandReply,
   first: readonly number[],
   place: string,
   json: boolean,
   surface: Surface,
 ): Promise<ExitCode> {
-  const style = styleOf(surface, surface.stderr);
+  const style = streamStyle(surface, surface.stderr);
   const painter = new Painter((text) => surface.stderr.write(text));
-  const isWatched = surface.stderr.isTTY;
-  if (!isWatched) surface.stderr.write(`${meshLines(begun, style).join('\n')}\n`);
-  let leave = (): void => {};
-  const left = new Promise<'left'>((resolve) => (leave = () => resolve('left')));
-  const forget = surface.onSignal(() => leave());
+  const isTerminal = surface.stderr.isTTY;
+  if (!isTerminal) surface.stderr.write(`${meshLines(initial, style).join('\n')}\n`);
+  let interrupt = (): void => {};
+  const stopped = new Promise<'left'>((resolve) => (interrupt = () => resolve('left')));
+  const stopListening = surface.onSignal(() => interrupt());
   let jobs = first;
-  const past: DeskAnswer['says'][number][] = [];
+  const past: MeshCommandReply['says'][number][] = [];
   try {
     for (;;) {
-      const answers: DeskAnswer[] = [];
+      const answers: MeshCommandReply[] = [];
       for (const job of jobs) {
         // oxlint-disable-next-line no-await-in-loop -- a few, in their order
         const answer = unwrap(await callMesh(place, { verb: 'job', job }));
         answers.push(answer);
       }
-      const all: DeskAnswer = {
+      const all: MeshCommandReply = {
         ok: answers.every(({ ok }) => ok),
         says: [...past, ...answers.flatMap(({ says }) => says)],
         data: answers.length === 1 ? answers[0]!.data : answers.map(({ data }) => data),
       };
       if (answers.every((each) => each.jobs === undefined)) {
         painter.clear();
-        return say(verb, all, json, surface);
+        return printAnswer(command, all, json, surface);
       }
-      if (isWatched) painter.paint([], meshLines(all, style));
+      if (isTerminal) painter.paint([], meshLines(all, style));
       const next = answers.flatMap((answer, i) => answer.jobs ?? [jobs[i]!]);
       // Keep the output of a finished stage above that of the next.
       for (const [i, { says }] of answers.entries()) if (!next.includes(jobs[i]!)) past.push(...says);
       jobs = next;
       // oxlint-disable-next-line no-await-in-loop
-      if ((await Promise.race([left, once(surface, FOLLOW_MS)])) === 'left') {
+      if ((await Promise.race([stopped, delay(surface, FOLLOW_MS)])) === 'left') {
         surface.stderr.write('still running in the background; see: skein mesh jobs\n');
         return 0;
       }
     }
   } finally {
-    forget();
+    stopListening();
   }
 }
 
 /** Resolves after one tick of the surface's clock. */
-export function once(surface: Surface, ms: number): Promise<'look'> {
+export function delay(surface: Surface, ms: number): Promise<'look'> {
   return new Promise((resolve) => {
     const stop = surface.every(ms, () => {
       stop();
@@ -187,12 +187,12 @@ export function once(surface: Surface, ms: number): Promise<'look'> {
   });
 }
 
-function say(verb: string, answer: DeskAnswer, json: boolean, surface: Surface): ExitCode {
-  emit(surface, json, meshDocument(verb, answer), (style) => meshLines(answer, style));
+function printAnswer(command: string, answer: MeshCommandReply, json: boolean, surface: Surface): ExitCode {
+  emit(surface, json, meshDocument(command, answer), (style) => meshLines(answer, style));
   return answer.ok ? 0 : 1;
 }
 
-export function meshLines({ says, next = '', synthetic }: DeskAnswer, style: Style): string[] {
+export function meshLines({ says, next = '', synthetic }: MeshCommandReply, style: Style): string[] {
   const lines = says.map(({ text, tone }) => style.paint(tone ?? 'plain', clean(text)));
   if (synthetic === true) lines.push(style.paint('dim', MESH_SYNTHETIC));
   return next === '' ? lines : [...lines, `${style.paint('dim', 'next:')}  ${clean(next)}`];

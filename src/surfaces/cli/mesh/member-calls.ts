@@ -1,6 +1,6 @@
 /** `skein mesh act` and `skein mesh gather`: one action or one request for the members of a running fleet. */
 import { randomUUID } from 'node:crypto';
-import { meshOf } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
 import type { GatherOutcome, GatherResult } from '../../../platform/gather-types.ts';
@@ -31,7 +31,7 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withCall('act', actOptions(flags, surface.now()), flags, surface, async ({ connection, type, data, options, json }) => {
     const { idempotencyKey = randomUUID(), signal, quorum = 1 } = options;
     const method = options.strategy === undefined ? 'actByType' : 'cascadeByType';
-    const mesh = meshOf(connection);
+    const mesh = createMeshClient(connection);
     const result = await mesh[method](type, data, { ...options, idempotencyKey }).catch((error: unknown) => {
       const isLost = signal.aborted || (error instanceof SkeinError && error.code === 'closed');
       if (isLost) return null;
@@ -96,20 +96,20 @@ async function withCall<Options>(
   surface: Surface,
   run: (call: Call<Options>) => Promise<ExitCode | Problem>,
 ): Promise<ExitCode> {
-  const stop = (problem: Problem): Error => new ProblemError(problem);
-  const [, word, text = '{}', extra] = flags.words;
-  if (word === undefined || extra !== undefined)
-    throw stop(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
+  const toError = (problem: Problem): Error => new ProblemError(problem);
+  const [, contractName, text = '{}', extra] = flags.words;
+  if (contractName === undefined || extra !== undefined)
+    throw toError(usage(`skein mesh ${command} takes a contract and one JSON value`, 'skein help mesh').problem);
   const data = await jsonArgument(text);
-  if (!data.ok) throw stop(data.problem);
+  if (!data.ok) throw toError(data.problem);
   return withFleet('mesh', flags, surface, async (connection, json) => {
-    const members = word.includes('.') ? null : await meshOf(connection).members();
-    const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [word];
+    const members = contractName.includes('.') ? null : await createMeshClient(connection).members();
+    const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [contractName];
     const role = `${command === 'act' ? 'an action' : 'an offer'} of a member of ${connection.fleet.name}`;
-    const type = typeNamed(word, [...new Set(known)], role);
+    const type = typeNamed(contractName, [...new Set(known)], role);
     if (!type.ok) return type.problem;
     const interrupted = new AbortController();
-    const forget = surface.onSignal(() => interrupted.abort());
+    const stopListening = surface.onSignal(() => interrupted.abort());
     const { signal } = interrupted;
     const approval = flags.on('yes') ? { approvedBy: surface.env['USER'] || 'operator' } : {};
     return run({
@@ -118,7 +118,7 @@ async function withCall<Options>(
       data: data.value,
       options: { ...options, ...approval, signal },
       json,
-    }).finally(forget);
+    }).finally(stopListening);
   });
 }
 
@@ -165,8 +165,8 @@ function actLines({ decision, reason, at, windowMs, counts, members, unreachable
 }
 
 function replyLine(outcome: GatherOutcome): string {
-  const said = outcome.ok ? JSON.stringify(outcome.value) : `failed: ${outcome.error}`;
-  return clean(`${outcome.member}  ${formatDuration(outcome.latencyMs)}  ${said}`);
+  const replyText = outcome.ok ? JSON.stringify(outcome.value) : `failed: ${outcome.error}`;
+  return clean(`${outcome.member}  ${formatDuration(outcome.latencyMs)}  ${replyText}`);
 }
 
 function gatherLines(result: GatherResult, style: Style): string[] {

@@ -5,32 +5,32 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import { meshOf } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client.ts';
 import { answerSentence, type MeshConversation } from '../../../features/fleet/mesh/sentences.ts';
-import { makeHome } from '../../../platform/index.ts';
+import { createStateDirectory } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { resolveHome } from '../../shared/home.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { givenAddress } from '../cluster/address.ts';
+import { readClusterAddress } from '../cluster/address.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 
 const REMEMBERED_MS = 300_000;
 
-export function sayToMembers(text: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
-    const home = unwrap(homeOf(flags, surface, { create: true }));
+    const home = unwrap(resolveHome(flags, surface, { create: true }));
     // The file name depends on the database, so that a plan for one cluster cannot be confirmed on another with the same fleet
     // name.
-    const place = sha256Hex(JSON.stringify([fleet, unwrap(givenAddress(flags, surface))?.store])).slice(0, 8);
-    const file = join(home, `mesh-conversation-${place}.json`);
+    const fleetKey = sha256Hex(JSON.stringify([fleet, unwrap(readClusterAddress(flags, surface))?.store])).slice(0, 8);
+    const file = join(home, `mesh-conversation-${fleetKey}.json`);
     const before = takeConversation(file, surface.now());
     if ((flags.text('model') ?? 'none') !== 'none')
       throw failure('usage', '--model works only in a numbered mesh', 'skein help mesh');
-    makeHome(home);
-    const { says, ...after } = await answerSentence(meshOf(connection), text, before);
+    createStateDirectory(home);
+    const { says, ...after } = await answerSentence(createMeshClient(connection), text, before);
     writeFileSync(file, JSON.stringify({ ...after, until: surface.now() + REMEMBERED_MS }), { mode: 0o600 });
     emit(surface, json, { schema: 'skein.mesh-sentence.v1', fleet, says, plan: after.plan }, () =>
       says.map((line) => clean(line)),

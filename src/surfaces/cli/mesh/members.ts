@@ -1,15 +1,15 @@
 /** `skein mesh members` and `skein heal MEMBER`: the named members of a running fleet. */
-import { meshOf } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
 import { membersDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
-import { homeOf } from '../../shared/home.ts';
+import { resolveHome } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
-import { nameOf, withFleet } from '../fleet/running-fleet.ts';
+import { contractShortName, withFleet } from '../fleet/running-fleet.ts';
 
 type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
@@ -18,14 +18,14 @@ const ROWS_MAX = 50;
 /** Whether a cluster is named, or a fleet runs in the state directory. */
 export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean> {
   if ((surface.env['SKEIN_STORE'] ?? '') !== '') return true;
-  const home = homeOf(flags, surface);
+  const home = resolveHome(flags, surface);
   return home.ok && hasRunningFleet(home.value);
 }
 
 export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
-    const mesh = meshOf(connection);
+    const mesh = createMeshClient(connection);
     const [members, health] = await Promise.all([mesh.members(), mesh.status()]);
     emit(surface, json, { ...membersDocument(fleet, members), health }, (style) => memberLines(fleet, members, health, style));
     return 0;
@@ -34,39 +34,39 @@ export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> 
 
 /** Ends or starts the quarantine of a member, cluster or sector. Without a name, it applies to every member. */
 export function changeMembers(
-  how: 'heal' | 'quarantine',
+  change: 'heal' | 'quarantine',
   name: string | undefined,
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
-  return withFleet(how === 'heal' ? 'heal' : 'mesh', flags, surface, async (connection, json) => {
-    const mesh = meshOf(connection);
+  return withFleet(change === 'heal' ? 'heal' : 'mesh', flags, surface, async (connection, json) => {
+    const mesh = createMeshClient(connection);
     const { name: fleet } = connection.fleet;
     const [all, { sectors }] = await Promise.all([mesh.members(), mesh.status()]);
     // An agent's name also selects its instances, such as `gateway.2` and `gateway@node1`.
-    const isMeant = (each: MeshMember): boolean =>
+    const isSelected = (each: MeshMember): boolean =>
       name === undefined ||
       [each.name, each.cluster, each.sector].includes(name) ||
       ['.', '@'].some((mark) => each.kind === 'agent' && each.name.startsWith(name + mark));
-    const meant = all.filter(isMeant);
-    const absent = (how === 'heal' ? sectors : []).flatMap(
+    const selected = all.filter(isSelected);
+    const absent = (change === 'heal' ? sectors : []).flatMap(
       (sector) => sector.absent?.filter((each) => name === undefined || name === each || name === sector.name) ?? [],
     );
-    if (name !== undefined && meant.length + absent.length === 0 && !sectors.some((sector) => sector.name === name)) {
+    if (name !== undefined && selected.length + absent.length === 0 && !sectors.some((sector) => sector.name === name)) {
       const names = all.map((each) => each.name);
       return usage(`the fleet ${fleet} has no member "${name}"${hint(name, names)}`, 'skein mesh members').problem;
     }
-    const quarantined = meant.filter(({ state }) => state === 'quarantined').map((each) => each.name);
+    const quarantined = selected.filter(({ state }) => state === 'quarantined').map((each) => each.name);
     const dryRun = flags.on('dry-run');
-    if (how === 'quarantine') {
-      const up = meant.filter(({ state, sector }) => state === 'up' && sector !== undefined).map((each) => each.name);
+    if (change === 'quarantine') {
+      const up = selected.filter(({ state, sector }) => state === 'up' && sector !== undefined).map((each) => each.name);
       const changed = dryRun ? up : await mesh.quarantine(name === undefined ? sectors.map((each) => each.name) : [name]);
       emit(surface, json, { schema: 'skein.mesh-quarantined.v1', fleet, dryRun, quarantined: changed }, () => [
         `${dryRun ? 'would quarantine' : 'quarantined'} ${plural(changed.length, 'member')}; agents that handle messages keep working`,
       ]);
       return 0;
     }
-    const tripped = new Set(meant.filter(({ breaker = 'closed' }) => breaker !== 'closed').map(({ cluster }) => cluster)).size;
+    const tripped = new Set(selected.filter(({ breaker = 'closed' }) => breaker !== 'closed').map(({ cluster }) => cluster)).size;
     const healed = dryRun ? [...quarantined, ...absent] : await mesh.heal(name === undefined ? undefined : [name]);
     const none = name === undefined ? 'no member is quarantined' : `${name} is not quarantined`;
     const some = `${dryRun ? 'would end' : 'ended'} the quarantine of ${healed.join(', ')}`;
@@ -106,7 +106,7 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
     member.impedanceMs === null ? '-' : formatDuration(member.impedanceMs),
     member.class ?? '-',
     member.clockOffsetMs === null ? '-' : `${member.clockOffsetMs.toFixed(1)} +/- ${member.clockBoundMs?.toFixed(1) ?? '?'} ms`,
-    [...member.actions, ...member.offers].map(nameOf).join(', '),
+    [...member.actions, ...member.offers].map(contractShortName).join(', '),
   ]);
   const header = ['member', 'node', 'state', 'impedance', 'class', 'clock offset', 'contracts'];
   const cells = [header, ...rows].map((row, i) =>

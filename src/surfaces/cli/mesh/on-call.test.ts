@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { windowsOf } from './on-call.ts';
+import { parseOnCallHours } from './on-call.ts';
 
 test('on-call windows are read as people write them', () => {
-  expect(windowsOf('mon-fri 9:00-17:30, sat 10-12')).toEqual([
+  expect(parseOnCallHours('mon-fri 9:00-17:30, sat 10-12')).toEqual([
     { days: [1, 2, 3, 4, 5], from: 540, to: 1_050 },
     { days: [6], from: 600, to: 720 },
   ]);
-  expect(windowsOf('fri-mon 22-6')).toEqual([{ days: [5, 6, 0, 1], from: 1_320, to: 360 }]);
-  expect(windowsOf('8-20')).toEqual([{ days: [0, 1, 2, 3, 4, 5, 6], from: 480, to: 1_200 }]);
-  expect(windowsOf('off')).toEqual([]);
-  for (const wrong of ['', 'mon', 'mon 9', 'foo 9-17', '9-25', '9:99-10', 'mon 9-17 or so']) expect(windowsOf(wrong)).toBeNull();
+  expect(parseOnCallHours('fri-mon 22-6')).toEqual([{ days: [5, 6, 0, 1], from: 1_320, to: 360 }]);
+  expect(parseOnCallHours('8-20')).toEqual([{ days: [0, 1, 2, 3, 4, 5, 6], from: 480, to: 1_200 }]);
+  expect(parseOnCallHours('off')).toEqual([]);
+  for (const wrong of ['', 'mon', 'mon 9', 'foo 9-17', '9-25', '9:99-10', 'mon 9-17 or so']) expect(parseOnCallHours(wrong)).toBeNull();
 });

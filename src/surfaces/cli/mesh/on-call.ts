@@ -10,26 +10,26 @@ export interface Window {
 }
 
 /** Returns null if the text is invalid. `always` covers every minute, and `off` none. */
-export function windowsOf(text: string): Window[] | null {
-  const said = text.trim().toLowerCase();
-  if (said === 'off') return [];
-  if (said === 'always') return [{ days: [...DAYS.keys()], from: 0, to: 1_440 }];
-  const windows = said.split(',').map((part): Window | null => {
+export function parseOnCallHours(text: string): Window[] | null {
+  const normalized = text.trim().toLowerCase();
+  if (normalized === 'off') return [];
+  if (normalized === 'always') return [{ days: [...DAYS.keys()], from: 0, to: 1_440 }];
+  const windows = normalized.split(',').map((part): Window | null => {
     const [, first, last, from, to] = /^\s*(?:([a-z]{3})(?:-([a-z]{3}))?\s+)?([\d:]+)-([\d:]+)\s*$/.exec(part) ?? [];
-    const [begins, ends] = [minuteOf(from), minuteOf(to)];
-    const days = first === undefined ? [...DAYS.keys()] : daysOf(first, last ?? first);
+    const [begins, ends] = [parseMinuteOfDay(from), parseMinuteOfDay(to)];
+    const days = first === undefined ? [...DAYS.keys()] : dayRange(first, last ?? first);
     return begins === null || ends === null || days === null ? null : { days, from: begins % 1_440, to: ends };
   });
   return windows.every((each) => each !== null) ? windows : null;
 }
 
-function daysOf(first: string, last: string): number[] | null {
+function dayRange(first: string, last: string): number[] | null {
   const [from, to] = [DAYS.indexOf(first), DAYS.indexOf(last)];
   if (from === -1 || to === -1) return null;
   return Array.from({ length: ((to - from + 7) % 7) + 1 }, (_, i) => (from + i) % 7);
 }
 
-function minuteOf(text = ''): number | null {
+function parseMinuteOfDay(text = ''): number | null {
   const [, hours, minutes = '0'] = /^(\d{1,2})(?::(\d\d))?$/.exec(text) ?? [];
   const minute = Number(hours) * 60 + Number(minutes);
   return hours === undefined || Number(minutes) > 59 || minute > 1_440 ? null : minute;

@@ -1,17 +1,17 @@
 /** `skein mesh "..."`: sends a natural-language request to the mesh. If a model is named, it translates the sentence first. */
 import { callMesh, meshIsLive, type SentenceModel, translateSentence } from '../../../features/mesh/index.ts';
-import { meshPlace, type Outcome } from '../../../platform/index.ts';
+import { findProjectRoot, type Outcome } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import { type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
-import { askMesh, membersInstead } from './client.ts';
+import { askMesh, memberCommandsIfFleet } from './client.ts';
 
-export async function saySentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function sendSentence(flags: Parsed, surface: Surface): Promise<ExitCode> {
   if (flags.on('dry-run')) throw failure('usage', 'a sentence always shows its plan first: remove --dry-run', 'skein help mesh');
   const text = flags.words.join(' ');
-  if ((await membersInstead(flags, surface)) !== null)
-    return (await import('./member-sentence.ts')).sayToMembers(text, flags, surface);
-  const place = meshPlace(surface.cwd);
+  if ((await memberCommandsIfFleet(flags, surface)) !== null)
+    return (await import('./member-sentence.ts')).sendSentenceToMembers(text, flags, surface);
+  const place = findProjectRoot(surface.cwd);
   const name = flags.text('model') ?? (surface.env['SKEIN_MESH_MODEL'] || 'none');
   // Without a running mesh the request will fail, so do not pay for a model call.
   if (name === 'none' || !meshIsLive(place)) return askMesh({ verb: 'say', text }, flags, surface);

@@ -9,24 +9,24 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const CELLS_MAX = 300;
 const ROWS_MAX = 6;
-const WELL = 950;
-const DOWN = 500;
+const HEALTHY_PERMILLE = 950;
+const DOWN_PERMILLE = 500;
 /** With fewer agents than this, the median lateness is not shown. */
-const FEW = 10;
+const MEDIAN_AGENTS_MIN = 10;
 
 export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
   const { status, figures, inHand, last, startedAt } = top;
   const { agents, active, degraded, offline, quarantined, mode, frozen, underWay, conflictsHour } = status;
   const up = active + degraded;
-  const title = `${whole(agents)} ${top.synthetic === true ? 'synthetic ' : ''}agents`;
+  const title = `${formatCount(agents)} ${top.synthetic === true ? 'synthetic ' : ''}agents`;
   const rest = [
-    up === agents ? 'all active' : `${whole(up)} active`,
+    up === agents ? 'all active' : `${formatCount(up)} active`,
     mode === 'FULL' ? '' : mode,
     frozen.length === 0 ? '' : `frozen: ${frozen.slice(0, 3).join(', ')}${frozen.length > 3 ? ', ...' : ''}`,
     `up ${formatDuration(now - startedAt)}`,
   ].filter((each) => each !== '');
   const head = clip(style, `${title}  ${rest.join('  ')}`, style.width);
-  const lines = [style.paint('strong', head.slice(0, title.length)) + head.slice(title.length), ...mapOf(top.sectors, style)];
+  const lines = [style.paint('strong', head.slice(0, title.length)) + head.slice(title.length), ...sectorMap(top.sectors, style)];
   const notes: (readonly [Tone, string])[] = [];
   if (offline > 0)
     notes.push([
@@ -53,7 +53,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
     lines.push(
       clip(
         style,
-        `  ${symbol(style, 'working')} ${operation.replace(/-[0-9a-f]{12}$/, '')}  ${whole(ready)} ready  ${when}`,
+        `  ${symbol(style, 'working')} ${operation.replace(/-[0-9a-f]{12}$/, '')}  ${formatCount(ready)} ready  ${when}`,
         style.width,
       ),
     );
@@ -69,7 +69,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
     ]);
   lines.push(...table(style, rows, [2, 3]));
   if (last !== null && underWay.length === 0)
-    lines.push(style.paint('dim', clip(style, `  last: ${lastText(last)}, ${formatDuration(now - last.at)} ago`, style.width)));
+    lines.push(style.paint('dim', clip(style, `  last: ${formatLastOperation(last)}, ${formatDuration(now - last.at)} ago`, style.width)));
   const { rootLagP99Ms, hosts, memoryBytes } = figures;
   const late = Math.max(rootLagP99Ms, ...hosts.map(({ lagP99Ms }) => lagP99Ms));
   const machine = `  ${plural(hosts.length, 'host')}, event loop lag ${formatDuration(late)} (p99), ${Math.round(memoryBytes / 1e6)} MB`;
@@ -88,11 +88,11 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
   }
   const { last } = after;
   if (last !== null && last.at !== before.last?.at) {
-    const isWhole = last.inWindow >= 0.95 * last.told;
+    const isOnTime = last.inWindow >= 0.95 * last.told;
     news.push(
       style.paint(
-        isWhole ? 'dim' : 'plain',
-        clip(style, `${symbol(style, isWhole ? 'landed' : 'open')} ${lastText(last)}`, style.width),
+        isOnTime ? 'dim' : 'plain',
+        clip(style, `${symbol(style, isOnTime ? 'landed' : 'open')} ${formatLastOperation(last)}`, style.width),
       ),
     );
   }
@@ -100,14 +100,14 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
 }
 
 /** Summarizes the last operation. `told` counts the agents that it addressed, and `inWindow` those that acted on time. */
-function lastText({ verb, text, told, inWindow, windowMs, lateMs, timed }: NonNullable<MeshTop['last']>): string {
-  const said = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
-  const half = lateMs === null || told < FEW ? '' : `, median ${lateMs.toFixed(1)} ms after T`;
-  return `${said}: ${whole(inWindow)} of ${whole(told)} ${timed === false ? 'completed' : `within ${windowMs} ms${half}`}`;
+function formatLastOperation({ verb, text, told, inWindow, windowMs, lateMs, timed }: NonNullable<MeshTop['last']>): string {
+  const label = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;
+  const median = lateMs === null || told < MEDIAN_AGENTS_MIN ? '' : `, median ${lateMs.toFixed(1)} ms after T`;
+  return `${label}: ${formatCount(inWindow)} of ${formatCount(told)} ${timed === false ? 'completed' : `within ${windowMs} ms${median}`}`;
 }
 
 /** Draws one cell per sector, or per group of sectors if there are too many, in rows of up to fifty. */
-function mapOf(sectors: MeshTop['sectors'], style: Style): string[] {
+function sectorMap(sectors: MeshTop['sectors'], style: Style): string[] {
   const each = Math.ceil(sectors.length / CELLS_MAX);
   const cells = Array.from({ length: Math.ceil(sectors.length / each) }, (_, i) => sectors.slice(i * each, (i + 1) * each));
   const perRow = Math.min(50, style.width - 13);
@@ -116,13 +116,13 @@ function mapOf(sectors: MeshTop['sectors'], style: Style): string[] {
     // Adjacent cells of the same tone are painted together.
     const runs: { readonly tone: Tone; text: string }[] = [];
     for (const group of cells.slice(from, from + perRow)) {
-      const there = Math.min(...group.map(({ permille }) => permille));
-      const look: readonly [Tone, Parameters<typeof symbol>[1]] = group.every(({ isFrozen }) => isFrozen)
+      const lowestPermille = Math.min(...group.map(({ permille }) => permille));
+      const appearance: readonly [Tone, Parameters<typeof symbol>[1]] = group.every(({ isFrozen }) => isFrozen)
         ? ['strong', 'blocked']
-        : there >= WELL
+        : lowestPermille >= HEALTHY_PERMILLE
           ? ['dim', 'waiting']
-          : ['alarm', there < DOWN ? 'refused' : 'open'];
-      const [tone, text] = [look[0], symbol(style, look[1])];
+          : ['alarm', lowestPermille < DOWN_PERMILLE ? 'refused' : 'open'];
+      const [tone, text] = [appearance[0], symbol(style, appearance[1])];
       if (runs.at(-1)?.tone === tone) runs.at(-1)!.text += text;
       else runs.push({ tone, text });
     }
@@ -132,4 +132,4 @@ function mapOf(sectors: MeshTop['sectors'], style: Style): string[] {
 }
 
 const english = new Intl.NumberFormat('en');
-const whole = (value: number): string => english.format(Math.round(value));
+const formatCount = (value: number): string => english.format(Math.round(value));

@@ -14,7 +14,7 @@ export async function chosenTask(
   if (task === undefined) throw failure('usage', `skein ${command} needs the id of a task`, 'skein status');
   // A checkout made by `skein open` is a separate working tree. Inside it, use the main repository and default to the checkout's
   // run.
-  const [, top = surface.cwd, ofCheckout] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
-  const runs = unwrap(await surface.openFleet(top));
-  return { runs, run: unwrap(await chosenRun(runs, words.at(-2) ?? ofCheckout)), task };
+  const [, repository = surface.cwd, checkoutRun] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
+  const runs = unwrap(await surface.openFleet(repository));
+  return { runs, run: unwrap(await chosenRun(runs, words.at(-2) ?? checkoutRun)), task };
 }

@@ -3,7 +3,7 @@
  * that were verified, with time and cost. If the runs differ in their tasks, base or checks, it reports that and compares only
  * the tasks in common. Does no I/O.
  */
-import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
 import { type Cell, clean, costAmount, plural, type Style, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
@@ -16,7 +16,7 @@ const NAMED_MAX = 8; // task ids to list; the rest are counted
 const SIDES_ACROSS = 4; // more columns than this do not fit beside a task
 
 /** The outcomes of an attempt whose agent exited normally and submitted a change. */
-const SAID_DONE: ReadonlySet<Attempt['outcome']> = new Set(['landed', 'outscored', 'candidate', 'refused', 'conflict', 'held']);
+const SUBMITTED_OUTCOMES: ReadonlySet<Attempt['outcome']> = new Set(['landed', 'outscored', 'candidate', 'refused', 'conflict', 'held']);
 
 export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   const inB = new Map(b.tasks.map((task) => [task.id, task]));
@@ -31,7 +31,7 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
     [a.run, onlyA],
     [b.run, onlyB],
   ] as const)
-    if (only.length > 0) differences.push(`only run ${run} had ${named(only)}`);
+    if (only.length > 0) differences.push(`only run ${run} had ${formatTaskIds(only)}`);
   const checks = ({ checks: list }: RunSummary): string => JSON.stringify(list.map((check) => check.command).toSorted());
   if (checks(a) !== checks(b)) differences.push('the runs used different checks');
   if (a.limits.attemptsMax !== b.limits.attemptsMax)
@@ -39,10 +39,10 @@ export function compareRuns(a: RunSummary, b: RunSummary): Comparison {
   const rows = common.map((task) => ({
     id: task.id,
     title: task.title,
-    sides: [figures([task], () => true), figures([inB.get(task.id)!], () => true)],
+    sides: [computeFigures([task], () => true), computeFigures([inB.get(task.id)!], () => true)],
   }));
-  const sides = [a, b].map((run) => ({ run: run.run, agent: null, label: labelOf(run) }));
-  return finished(sides, differences, rows);
+  const sides = [a, b].map((run) => ({ run: run.run, agent: null, label: runLabel(run) }));
+  return buildComparison(sides, differences, rows);
 }
 
 /** Compares the agents of one run by their own attempts. A task that an agent did not attempt does not count for it. */
@@ -57,7 +57,7 @@ export function compareAgents(run: RunSummary): Comparison {
   const rows = run.tasks.map((task) => ({
     id: task.id,
     title: task.title,
-    sides: names.map((name) => (tried(task, name) ? figures([task], (attempt) => attempt.agent === name) : null)),
+    sides: names.map((name) => (tried(task, name) ? computeFigures([task], (attempt) => attempt.agent === name) : null)),
   }));
   const shared = run.tasks.filter((task) => names.every((name) => tried(task, name))).length;
   const differences =
@@ -67,24 +67,24 @@ export function compareAgents(run: RunSummary): Comparison {
         ]
       : [];
   const sides = names.map((name) => ({ run: run.run, agent: name, label: name }));
-  return finished(sides, differences, rows);
+  return buildComparison(sides, differences, rows);
 }
 
-function finished(sides: Comparison['sides'], differences: string[], tasks: Comparison['tasks']): Comparison {
+function buildComparison(sides: Comparison['sides'], differences: string[], tasks: Comparison['tasks']): Comparison {
   const totals = sides.map((_, at) => sum(tasks.flatMap((task) => task.sides[at] ?? [])));
   return {
     schema: 'skein.compare.v1',
     comparable: differences.length === 0,
     differences,
-    sentence: sentence(sides, totals),
+    sentence: summarySentence(sides, totals),
     sides,
     totals,
     tasks,
   };
 }
 
-function figures(tasks: readonly Task[], mine: (attempt: Attempt) => boolean): Figures {
-  const attempts = tasks.flatMap((task) => task.attempts.filter(mine));
+function computeFigures(tasks: readonly Task[], isCounted: (attempt: Attempt) => boolean): Figures {
+  const attempts = tasks.flatMap((task) => task.attempts.filter(isCounted));
   const count = (test: (attempt: Attempt) => boolean): number => attempts.filter(test).length;
   const known = attempts.flatMap((attempt) => (attempt.cost === 'unknown' ? [] : [attempt.cost]));
   const landed = count((attempt) => attempt.outcome === 'landed');
@@ -93,22 +93,22 @@ function figures(tasks: readonly Task[], mine: (attempt: Attempt) => boolean): F
     landed,
     attempts: attempts.length,
     refused: count((attempt) => attempt.outcome === 'refused' || attempt.outcome === 'agent-failed'),
-    saidDone: count((attempt) => SAID_DONE.has(attempt.outcome) && attempt.filesTotal > 0),
+    saidDone: count((attempt) => SUBMITTED_OUTCOMES.has(attempt.outcome) && attempt.filesTotal > 0),
     verified: tasks.filter(
-      (task) => task.verified === true && task.attempts.some((each) => each.outcome === 'landed' && mine(each)),
+      (task) => task.verified === true && task.attempts.some((each) => each.outcome === 'landed' && isCounted(each)),
     ).length,
     outscored: count((attempt) => attempt.outcome === 'outscored'),
     workMs: attempts.reduce((total, attempt) => total + (attempt.durationMs ?? 0), 0),
     cost: known.length === attempts.length ? known.reduce((total, each) => total + each, 0) : 'unknown',
-    ...estimateIn(attempts),
+    ...estimateFlag(attempts),
   };
 }
 
 function sum(all: readonly Figures[]): Figures {
-  const total = (key: Exclude<keyof Figures, 'cost' | 'isEstimate'>): number => all.reduce((so, each) => so + each[key], 0);
+  const total = (key: Exclude<keyof Figures, 'cost' | 'isEstimate'>): number => all.reduce((subtotal, each) => subtotal + each[key], 0);
   const costs = all.map((each) => each.cost);
   return {
-    ...estimateIn(all),
+    ...estimateFlag(all),
     tasks: total('tasks'),
     landed: total('landed'),
     attempts: total('attempts'),
@@ -117,30 +117,30 @@ function sum(all: readonly Figures[]): Figures {
     verified: total('verified'),
     outscored: total('outscored'),
     workMs: total('workMs'),
-    cost: costs.includes('unknown') ? 'unknown' : costs.reduce<number>((so, each) => so + (each as number), 0),
+    cost: costs.includes('unknown') ? 'unknown' : costs.reduce<number>((subtotal, each) => subtotal + (each as number), 0),
   };
 }
 
-function sentence(sides: Comparison['sides'], totals: readonly Figures[]): string {
+function summarySentence(sides: Comparison['sides'], totals: readonly Figures[]): string {
   if (totals.every((each) => each.attempts === 0)) return 'There are no attempts to compare.';
   const each = sides.map(({ label }, i) => {
     const { landed, tasks, saidDone, workMs, cost } = totals[i]!;
     const price = cost === 'unknown' ? 'an unknown cost' : `a cost of ${costAmount(cost, totals[i]!)}`;
-    const did = `${label} landed ${landed} of ${plural(tasks, 'task')}`;
+    const landedText = `${label} landed ${landed} of ${plural(tasks, 'task')}`;
     // With more than two sides, time and cost are left to the table.
     return sides.length > 2
-      ? `${did} and submitted ${plural(saidDone, 'change')}`
-      : `${did} in ${formatDuration(workMs)} of agent time at ${price}; it submitted ${plural(saidDone, 'change')}`;
+      ? `${landedText} and submitted ${plural(saidDone, 'change')}`
+      : `${landedText} in ${formatDuration(workMs)} of agent time at ${price}; it submitted ${plural(saidDone, 'change')}`;
   });
   return `${each.join(sides.length > 2 ? '; ' : '. ')}.`;
 }
 
-function labelOf(run: RunSummary): string {
+function runLabel(run: RunSummary): string {
   const names = [...new Set(run.tasks.flatMap((task) => task.attempts.map((attempt) => attempt.agent)))];
   return `run ${run.run}${names.length === 0 ? '' : ` (${names.slice(0, 3).join(', ')}${names.length > 3 ? ', ...' : ''})`}`;
 }
 
-function named(ids: readonly string[]): string {
+function formatTaskIds(ids: readonly string[]): string {
   const shown = ids.slice(0, NAMED_MAX).join(', ');
   return `${plural(ids.length, 'task')}: ${shown}${ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''}`;
 }
@@ -150,32 +150,32 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   const lines = wrap(style, clean(comparison.sentence), 0);
   for (const difference of differences)
     lines.push(...wrap(style, style.paint('alarm', `not directly comparable: ${clean(difference)}`), 0));
-  const some = totals.some((each) => each.outscored > 0);
+  const hasOutscored = totals.some((each) => each.outscored > 0);
   const dim = (text: string): Cell => ({ text, tone: 'dim' });
-  const head = ['', 'landed', 'rejected', 'attempts', 'submitted', 'verified', some ? 'outscored' : '', 'time', 'cost'].map(dim);
+  const head = ['', 'landed', 'rejected', 'attempts', 'submitted', 'verified', hasOutscored ? 'outscored' : '', 'time', 'cost'].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
     const { landed, refused, attempts, saidDone, verified, outscored, workMs, cost } = totals[i]!;
-    const believed: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
+    const verifiedTone: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
     return [
       { text: clean(label), tone: 'strong' },
       { text: String(landed) },
       { text: String(refused) },
       { text: String(attempts) },
       { text: String(saidDone) },
-      { text: String(verified), tone: believed },
-      { text: some ? String(outscored) : '', tone: 'dim' },
+      { text: String(verified), tone: verifiedTone },
+      { text: hasOutscored ? String(outscored) : '', tone: 'dim' },
       { text: formatDuration(workMs) },
       { text: cost === 'unknown' ? 'unknown' : costAmount(cost, totals[i]!) },
     ];
   });
   lines.push('', ...table(style, [head, ...rows], [0], 0));
   if (tasks.length === 0 || sides.length > SIDES_ACROSS) return lines;
-  const across = tasks.map(({ id, sides: each }): Cell[] => [{ text: clean(id) }, ...each.map(cellOf)]);
+  const across = tasks.map(({ id, sides: each }): Cell[] => [{ text: clean(id) }, ...each.map(taskCell)]);
   lines.push('', ...table(style, [[dim('task'), ...sides.map(({ label }) => dim(clean(label)))], ...across], [0, 1, 2], 0));
   return lines;
 }
 
-function cellOf(figure: Figures | null): Cell {
+function taskCell(figure: Figures | null): Cell {
   if (figure === null || figure.attempts === 0) return { text: 'not attempted', tone: 'dim' };
   const { landed, attempts, refused, saidDone, outscored, workMs, cost } = figure;
   const what =

@@ -12,7 +12,7 @@ import { reviewTarget } from '../approvals/listing.ts';
 import { heldTasks } from '../../shared/held-tasks.ts';
 import { operate } from '../deployment.ts';
 import { heldLines, rememberedPart } from './report.ts';
-import { standingOf } from '../../shared/summary-text.ts';
+import { landedStatusText } from '../../shared/summary-text.ts';
 import { keepReport } from '../../report/write.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { summarise } from '../../shared/summary.ts';
@@ -76,9 +76,9 @@ async function decideChanges(
     view = decided.value;
     if (view.memory !== undefined) sessions.push(view.memory);
   }
-  const summary = await summaryOf(fleet, view, surface);
+  const summary = await refreshSummary(fleet, view, surface);
   const results = summary.tasks.filter(({ id }) => ids.includes(id));
-  const next = nextOf(summary);
+  const next = nextCommands(summary);
   const exit = decision === 'reject' || results.every(({ state }) => state === 'landed') ? 0 : 1;
   const [remembered, notes] = [sessions.flatMap((one) => one.remembered), [...new Set(sessions.flatMap((one) => one.notes))]];
   const memory = sessions.length === 0 ? {} : { remembered, notes };
@@ -93,7 +93,7 @@ async function decideChanges(
 }
 
 /** Summarizes the run. If it has ended, its HTML report is rewritten too. */
-async function summaryOf(fleet: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
+async function refreshSummary(fleet: Fleet, view: RunView, surface: Surface): Promise<RunSummary> {
   const context = {
     versions: surface.versions,
     now: surface.now(),
@@ -107,7 +107,7 @@ async function summaryOf(fleet: Fleet, view: RunView, surface: Surface): Promise
   return summary;
 }
 
-function nextOf({ run, tasks, endedAt }: RunSummary): string[] {
+function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
   const has = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : []));
   const review = [...replies, ...(has('held') ? [`skein review ${run}`] : [])];
@@ -121,7 +121,7 @@ function nextOf({ run, tasks, endedAt }: RunSummary): string[] {
 function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tasks'][number], style: Style): string[] {
   const id = style.paint('strong', clean(task.id));
   if (decision === 'reject') return [`${id} was rejected; its next attempt receives the diff and your reason`];
-  if (task.state === 'landed') return [`${id} landed as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(standingOf(task)), 2)];
+  if (task.state === 'landed') return [`${id} landed as ${task.commit!.slice(0, 9)}`, ...wrap(style, clean(landedStatusText(task)), 2)];
   if (task.state === 'held')
     return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
   if (task.state === 'queued') return [`${id} was approved, but the run stopped before it landed`];

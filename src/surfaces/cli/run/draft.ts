@@ -6,8 +6,8 @@ import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { emit, EXIT, type ExitCode, skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean, costAmount, plural, type Style } from '../../shared/terminal.ts';
-import { requestOf, settingsOf } from '../config/config.ts';
-import { limitsOfNobody } from '../../../features/run/config/limits.ts';
+import { buildRunRequest, resolveSettings } from '../config/config.ts';
+import { checkLimitTargets } from '../../../features/run/config/limits.ts';
 
 /** Flags that select or route the work of a run, and so do not apply to a draft. */
 const RUN_ONLY = ['message', 'goal', 'on', 'allow', 'hold', 'quarantine', 'reviewer', 'routing', 'senior'];
@@ -19,22 +19,22 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
     throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
   const fleet = unwrap(await surface.openFleet(surface.cwd));
   const file = unwrap(await skeinFile(fleet.repository));
-  const settings = unwrap(settingsOf(flags, surface.env, file));
-  const request = unwrap(requestOf(surface.cwd, flags, surface.env, file, settings));
+  const settings = unwrap(resolveSettings(flags, surface.env, file));
+  const request = unwrap(buildRunRequest(surface.cwd, flags, surface.env, file, settings));
   const { agents, agentsDefined } = request;
-  unwrap(limitsOfNobody(flags, [...agents.map(({ name }) => name), ...agentsDefined]));
+  unwrap(checkLimitTargets(flags, [...agents.map(({ name }) => name), ...agentsDefined]));
 
   const interrupt = new AbortController();
-  let forget: (() => void) | undefined;
+  let stopListening: (() => void) | undefined;
   const onAttempt = (attempt: number, errors: readonly string[]): void => {
     // Handle signals only from the first attempt on. Before that nothing is spent, so a signal may simply end the process, even
     // while it reads standard input.
-    forget ??= surface.onSignal(() => interrupt.abort());
+    stopListening ??= surface.onSignal(() => interrupt.abort());
     const lines = [...errors.map((error) => `  ${error}`), `agent ${agents[0]!.name} is drafting (attempt ${attempt})`];
     if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);
   };
   const options = { from: flags.text('from')!, out: flags.text('out') ?? 'tasks.md', force: flags.on('force') };
-  const draft = unwrap(await fleet.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => forget?.()));
+  const draft = unwrap(await fleet.draft(request, { ...options, signal: interrupt.signal, onAttempt }).finally(() => stopListening?.()));
   const exit = draft.problem === null ? 0 : EXIT[draft.problem.kind];
   const agent = flags.all('agent').map((name) => ` --agent ${shellWord(name)}`).join(''); // prettier-ignore
   emit(surface, json, { schema: 'skein.plan-draft.v1', ok: exit === 0, exit, ...draft }, (style) =>
@@ -45,31 +45,31 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
 
 function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Style): string[] {
   const { problem, tasks, cost } = draft;
-  const shown = (path: string): string => oneLine(shellWord(relative(cwd, path)));
-  const lead = (word: string, text: string): string => `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
+  const displayPath = (path: string): string => oneLine(shellWord(relative(cwd, path)));
+  const labelled = (word: string, text: string): string => `${style.paint('dim', `${word}:`.padEnd(6))} ${oneLine(text)}`;
   const known = costAmount(cost.spent, cost);
   const spent = cost.unknown === 0 ? known : cost.spent === 0 ? 'unknown' : `at least ${known}`;
   const used = [plural(draft.attempts, 'attempt'), ...(draft.tokens > 0 ? [`${draft.tokens.toLocaleString('en')} tokens`] : [])];
-  const common = [...draft.notes.map((note) => lead('note', note)), lead('cost', `${spent} (${used.join(', ')})`)];
+  const common = [...draft.notes.map((note) => labelled('note', note)), labelled('cost', `${spent} (${used.join(', ')})`)];
   if (problem !== null)
     return [
       `${style.paint('alarm', 'skein:')} ${oneLine(problem.what)}`,
       ...problem.details.map((line) => `  ${oneLine(line)}`),
       ...common,
-      ...(draft.kept === null ? [] : [lead('kept', shown(draft.kept))]),
-      ...(problem.next === '' ? [] : [lead('next', problem.next)]),
+      ...(draft.kept === null ? [] : [labelled('kept', displayPath(draft.kept))]),
+      ...(problem.next === '' ? [] : [labelled('next', problem.next)]),
     ];
-  const file = shown(draft.file!);
+  const file = displayPath(draft.file!);
   return [
     style.paint('strong', `Drafted ${plural(tasks.length, 'task')} in ${file}`),
     ...tasks.flatMap(({ id, title, needs, claims, checks }) => [
       `  ${id}: ${oneLine(title)}`,
-      ...(needs.length === 0 ? [] : [`    ${lead('needs', needs.join(', '))}`]),
-      `    ${lead('files', claims.length === 0 ? 'any' : claims.join(', '))}`,
-      ...checks.map((check) => `    ${lead('check', check)}`),
+      ...(needs.length === 0 ? [] : [`    ${labelled('needs', needs.join(', '))}`]),
+      `    ${labelled('files', claims.length === 0 ? 'any' : claims.join(', '))}`,
+      ...checks.map((check) => `    ${labelled('check', check)}`),
     ]),
     ...common,
-    lead('next', `read and edit ${file}, then: skein run ${file}${agentFlag}`),
+    labelled('next', `read and edit ${file}, then: skein run ${file}${agentFlag}`),
   ];
 }
 

@@ -2,12 +2,12 @@
  * Converts the difference between two committed views of a run into JSON events, which go to stderr when it is not a terminal. An
  * attempt is identified by its task and its `fence` number. A probe is a search for work, such as lint findings.
  */
-import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Prepared, RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { AgentStep } from '../../shared/agent-activity.ts';
 import type { RunEvent } from '../../shared/schema.ts';
-import { attemptsMost, findingOf, iso, verdictOf } from '../../shared/summary.ts';
+import { maxAttemptCount, findingDocument, iso, verdictDocument } from '../../shared/summary.ts';
 
 type Distributed<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
 export type EventBody = Distributed<RunEvent>;
@@ -27,7 +27,7 @@ export function planEvent(prepared: Prepared): EventBody {
     type: 'plan',
     tasks: tasks.length,
     agentsAtOnce: prepared.plan.agentsAtOnce,
-    attemptsMost: attemptsMost(prepared),
+    attemptsMost: maxAttemptCount(prepared),
     minutesMost: limits.wallTime / 60_000,
     costCap: limits.costMax ?? 'unknown',
     sandbox,
@@ -37,18 +37,18 @@ export function planEvent(prepared: Prepared): EventBody {
 /** The event for a check's verdict or a probe's finding, which is reported before it is committed. */
 export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBody {
   return news.kind === 'verdict'
-    ? { type: 'verdict', verdict: verdictOf(news.verdict) }
-    : { type: 'finding', probe: news.probe, finding: findingOf(news.finding) };
+    ? { type: 'verdict', verdict: verdictDocument(news.verdict) }
+    : { type: 'finding', probe: news.probe, finding: findingDocument(news.finding) };
 }
 
 /** Merges the agents' steps into `events`, each after the start of its attempt and before any other event about it. */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
-  const keyOf = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
-  const after = new Map(events.flatMap((event) => (event.type === 'attempt-started' ? [[keyOf(event), [] as EventBody[]]] : [])));
+  const attemptKey = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
+  const after = new Map(events.flatMap((event) => (event.type === 'attempt-started' ? [[attemptKey(event), [] as EventBody[]]] : [])));
   const first: EventBody[] = [];
-  for (const step of steps) (after.get(keyOf(step)) ?? first).push({ type: 'agent', ...step });
+  for (const step of steps) (after.get(attemptKey(step)) ?? first).push({ type: 'agent', ...step });
   return first.concat(
-    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...after.get(keyOf(event))!] : [event])),
+    events.flatMap((event) => (event.type === 'attempt-started' ? [event, ...after.get(attemptKey(event))!] : [event])),
   );
 }
 
@@ -61,20 +61,20 @@ export function newAlerts(before: RunView['run'] | undefined, after: RunView['ru
 
 export function eventsBetween(before: RunView | null, after: RunView): EventBody[] {
   const events: EventBody[] = [];
-  const was = before?.run;
-  const is = after.run;
-  const ended = is.phase === 'finished' || is.phase === 'stopped';
-  const phase = (): void => {
-    if (was !== undefined && was.phase === is.phase && was.reason === is.reason) return;
-    const { phase: name, reason, landed, spent, unknownCosts } = is;
-    const mark = estimateIn(Object.values(is.used ?? {}));
+  const previous = before?.run;
+  const current = after.run;
+  const ended = current.phase === 'finished' || current.phase === 'stopped';
+  const pushPhaseEvent = (): void => {
+    if (previous !== undefined && previous.phase === current.phase && previous.reason === current.reason) return;
+    const { phase: name, reason, landed, spent, unknownCosts } = current;
+    const mark = estimateFlag(Object.values(current.used ?? {}));
     events.push({ type: 'phase', phase: name, reason, landed, spent, ...mark, unknownAttempts: unknownCosts });
   };
-  if ((was?.baseline ?? null) === null && is.baseline !== null)
-    events.push({ type: 'baseline', verdicts: is.baseline.verdicts.map(verdictOf), unstable: [...is.baseline.unstable] });
-  if (!ended) phase();
+  if ((previous?.baseline ?? null) === null && current.baseline !== null)
+    events.push({ type: 'baseline', verdicts: current.baseline.verdicts.map(verdictDocument), unstable: [...current.baseline.unstable] });
+  if (!ended) pushPhaseEvent();
 
-  for (const { rule, severity, state, detail, runbook } of newAlerts(was, is))
+  for (const { rule, severity, state, detail, runbook } of newAlerts(previous, current))
     events.push({ type: 'alert', rule, severity, state, detail, runbook });
   const states = new Map((before?.probes ?? []).map((probe) => [probe.spec.name, probe.state]));
   for (const { spec, state, detail, result, tasks } of after.probes) {
@@ -97,7 +97,7 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
           agent,
           outcome,
           cost: attempt.cost ?? 'unknown',
-          ...estimateIn([attempt]),
+          ...estimateFlag([attempt]),
           violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
         });
     }
@@ -117,6 +117,6 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
       });
     }
   }
-  if (ended) phase(); // the final phase is always the session's last event, even if one commit held all of them
+  if (ended) pushPhaseEvent(); // the final phase is always the session's last event, even if one commit held all of them
   return events;
 }

@@ -5,7 +5,7 @@
 import type { Prepared } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Settings } from '../config/config.ts';
-import { attemptsMost } from '../../shared/summary.ts';
+import { maxAttemptCount } from '../../shared/summary.ts';
 import { bytes, type Cell, clean, clock, money, plural, type Style, symbol, table, wrap } from '../../shared/terminal.ts';
 import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { titleBeside } from '../../shared/titles.ts';
@@ -13,14 +13,14 @@ import { titleBeside } from '../../shared/titles.ts';
 export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {
   const { spec, plan } = prepared;
   const lines: string[] = [];
-  const head = (text: string, rest = ''): void => {
+  const addHeading = (text: string, rest = ''): void => {
     if (lines.length > 0) lines.push('');
     lines.push(`${style.paint('strong', text)}${rest === '' ? '' : `  ${style.paint('dim', rest)}`}`);
   };
-  head('plan', `on ${spec.base.slice(0, 9)}; nothing was started`);
+  addHeading('plan', `on ${spec.base.slice(0, 9)}; nothing was started`);
   if (plan.tasks.length === 0) {
-    const looks = spec.probes.map((probe) => clean(probe.says));
-    const words = looks.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${looks.join('; ')}`;
+    const searches = spec.probes.map((probe) => clean(probe.says));
+    const words = searches.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${searches.join('; ')}`;
     lines.push(...wrap(style, `no tasks: a run would ${words}`, 2));
   }
   const rows = plan.tasks
@@ -50,7 +50,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
   }
   if (spec.routing !== undefined && plan.tasks.length > 0) {
     const { strategy, senior } = spec.routing;
-    head('routing', `${strategy}${senior === undefined ? '' : `, senior agent ${clean(senior.agent)}`}`);
+    addHeading('routing', `${strategy}${senior === undefined ? '' : `, senior agent ${clean(senior.agent)}`}`);
     const reasons = Map.groupBy(plan.tasks, ({ route }) => `${route?.agent}: ${route?.detail}`);
     for (const [reason, tasks] of reasons)
       lines.push(
@@ -58,38 +58,38 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       );
   }
 
-  head('limits');
+  addHeading('limits');
   const { limits } = spec;
   lines.push(
     ...table(
       style,
       [
-        limit('time', formatTimeLimit(limits.wallTime), settings.wallTimeMs.from),
-        limit('concurrent agents', String(limits.agentsMax), settings.agentsMax.from),
-        limit('attempts per task', String(limits.attemptsMax), settings.attemptsMax.from),
-        limit('cost', moneyCap(limits) ?? 'no limit (set one with --max-cost USD)', settings.costMax.from),
+        limitRow('time', formatTimeLimit(limits.wallTime), settings.wallTimeMs.from),
+        limitRow('concurrent agents', String(limits.agentsMax), settings.agentsMax.from),
+        limitRow('attempts per task', String(limits.attemptsMax), settings.attemptsMax.from),
+        limitRow('cost', formatBudget(limits) ?? 'no limit (set one with --max-cost USD)', settings.costMax.from),
         ...(prepared.costDayMax === undefined
           ? []
-          : [limit('cost per 24 hours', `${money(prepared.costDayMax)} for all runs`, settings.costDayMax.from)]),
+          : [limitRow('cost per 24 hours', `${money(prepared.costDayMax)} for all runs`, settings.costDayMax.from)]),
         ...AMOUNTS.flatMap(([what, name, text]) => {
           const [each, all] = [limits.each?.[what], limits.all?.[what]];
           const words = [each === undefined ? '' : `${text(each)} per attempt`, all === undefined ? '' : `${text(all)} per run`];
-          const said = words.filter((word) => word !== '').join(', ');
-          return said === '' ? [] : [limit(name, said, 'default')];
+          const amounts = words.filter((word) => word !== '').join(', ');
+          return amounts === '' ? [] : [limitRow(name, amounts, 'default')];
         }),
-        ...(limits.agents ?? []).map((own) => limit(`agent ${own.name}`, ownLimits(own), 'default')),
-        limit('sandbox', spec.sandbox === 'none' ? 'none: git changes are only detected' : spec.sandbox, 'default'),
+        ...(limits.agents ?? []).map((own) => limitRow(`agent ${own.name}`, formatAgentLimits(own), 'default')),
+        limitRow('sandbox', spec.sandbox === 'none' ? 'none: git changes are only detected' : spec.sandbox, 'default'),
       ],
       [2, 1],
     ),
   );
 
   const granted = grantRows(spec);
-  if (granted.length > 0) head('allowed');
+  if (granted.length > 0) addHeading('allowed');
   const labelWidth = Math.max(0, ...granted.map(([label]) => label.length));
   for (const [label, values] of granted) lines.push(`  ${label.padEnd(labelWidth)}  ${clean(values.join(', '))}`);
 
-  head('commands', prepared.commands.length === 0 ? 'none' : 'everything that the run would start');
+  addHeading('commands', prepared.commands.length === 0 ? 'none' : 'everything that the run would start');
   // Commands are never truncated, because the user must be able to review all of each.
   const width = Math.max(0, ...prepared.commands.map((command) => command.what.length));
   for (const command of prepared.commands) {
@@ -98,7 +98,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       `  ${style.paint('dim', command.what.padEnd(width))}  ${name}${clean(command.command)}  ${style.paint('dim', clean(command.source))}`.trimEnd(),
     );
   }
-  lines.push(...foundLines(prepared, style, head));
+  lines.push(...agentsOnPathLines(prepared, style, addHeading));
   for (const note of prepared.notes) lines.push('', ...wrap(style, `note: ${clean(note)}`, 0));
   return lines;
 }
@@ -118,9 +118,9 @@ function grantRows({ allow = [], tasks, access, passEnv }: Prepared['spec']): (r
   return rows.filter(([, values]) => values.length > 0);
 }
 
-function foundLines(prepared: Prepared, style: Style, head: (text: string, rest: string) => void): string[] {
+function agentsOnPathLines(prepared: Prepared, style: Style, addHeading: (text: string, rest: string) => void): string[] {
   if (prepared.agentsFound.length === 0) return [];
-  head('agents on PATH', 'started only if you select them, because they cost money');
+  addHeading('agents on PATH', 'started only if you select them, because they cost money');
   return prepared.agentsFound.flatMap((agent) => [`  --agent ${agent.name}`, style.paint('dim', `      ${agent.command}`)]);
 }
 
@@ -128,13 +128,13 @@ function foundLines(prepared: Prepared, style: Style, head: (text: string, rest:
 export function preamble(prepared: Prepared, style: Style): string[] {
   const { limits, tasks, agents, reviewer, routing, allow = [], hold = [], quarantine } = prepared.spec;
   if (tasks.length === 0) return [];
-  const known = moneyCap(limits);
+  const known = formatBudget(limits);
   const cap = known === null ? 'no cost limit' : `at most ${known}`;
   const dot = ` ${symbol(style, 'between')} `;
   const text = [
     plural(tasks.length, 'task'),
     `${plural(prepared.plan.agentsAtOnce, 'concurrent agent')} (${agents.map((agent) => agent.name).join(', ')})`,
-    `at most ${plural(attemptsMost(prepared), 'attempt')}`,
+    `at most ${plural(maxAttemptCount(prepared), 'attempt')}`,
     limits.wallTime === NO_TIME_LIMIT_MS ? 'no time limit' : `at most ${formatDuration(limits.wallTime)}`,
     cap,
     `sandbox ${prepared.spec.sandbox}`,
@@ -154,7 +154,7 @@ const AMOUNTS = [
   ['files', 'open files', String],
 ] as const;
 
-function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): string {
+function formatAgentLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): string {
   return [
     atOnce === undefined ? '' : `${atOnce} concurrent`,
     wallTime === undefined ? '' : formatDuration(wallTime),
@@ -169,11 +169,11 @@ function ownLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowance): str
  * Formats the run's budget, or returns null if it has none. The default budget counts only the costs that agents report, whereas
  * an explicit one rejects agents that report none.
  */
-function moneyCap({ costMax, all }: work.Limits): string | null {
+function formatBudget({ costMax, all }: work.Limits): string | null {
   if (costMax !== null) return money(costMax);
   return all?.cost === undefined ? null : `${money(all.cost)} of reported cost`;
 }
 
-function limit(name: string, value: string, from: string): Cell[] {
+function limitRow(name: string, value: string, from: string): Cell[] {
   return [{ text: name }, { text: value }, { text: from === 'default' ? '' : from, tone: 'dim' }];
 }

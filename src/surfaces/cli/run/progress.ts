@@ -2,7 +2,7 @@
  * The live terminal display of a run. `frame` renders the current state, `newsBetween` the events that stay on screen, and
  * `Painter` redraws the frame at the bottom of the terminal. Normal progress is dim, so that rejections and conflicts stand out.
  */
-import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { type Activity, activityText } from '../../shared/agent-activity.ts';
@@ -17,7 +17,7 @@ export const ROWS_MAX = 12; // further tasks are only counted
 const PAUSED_MAX = 3; // paused tasks usually share one reason
 
 /** The progress of each probe (a search for work) by name, such as `12 of 30`. */
-export type Progress = Map<string, string>;
+export type ProbeProgress = Map<string, string>;
 
 /** What the agents are doing, shown on a line below their tasks. */
 export interface Details {
@@ -31,7 +31,7 @@ export function frame(
   now: number,
   style: Style,
   rowsMax: number = ROWS_MAX,
-  progress: Progress = new Map(),
+  progress: ProbeProgress = new Map(),
   details: Details = { of: () => null, linesMax: 2 * rowsMax },
 ): string[] {
   const { run, tasks, probes } = view;
@@ -46,13 +46,13 @@ export function frame(
   }
   for (const probe of probes.filter((each) => each.state === 'running')) {
     const since = clock(now - (probe.startedAt ?? now));
-    const far = progress.get(probe.spec.name);
-    const text = `  ${symbol(style, 'working')} looking for ${clean(probe.spec.says)}  ${since}${far === undefined ? '' : `, ${far}`}`;
+    const progressText = progress.get(probe.spec.name);
+    const text = `  ${symbol(style, 'working')} looking for ${clean(probe.spec.says)}  ${since}${progressText === undefined ? '' : `, ${progressText}`}`;
     lines.push(style.paint('dim', clip(style, text, style.width)));
   }
-  let room = details.linesMax - shown.length - (lines.length - 1);
+  let linesLeft = details.linesMax - shown.length - (lines.length - 1);
   const addDetail = (text: string): void => {
-    if (room-- > 0) lines.push(style.paint('dim', clip(style, text, style.width)));
+    if (linesLeft-- > 0) lines.push(style.paint('dim', clip(style, text, style.width)));
   };
   for (const [index, line] of table(style, shown, [2, 1, 4]).entries()) {
     const activity = details.of(active[index]!);
@@ -78,7 +78,7 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const { run, tasks } = view;
   const limit = run.spec.limits.wallTime === NO_TIME_LIMIT_MS ? '' : ` of ${clock(run.deadline - run.startedAt)}`;
   const time = `${clock((run.endedAt ?? now) - run.startedAt)}${limit}`;
-  const known = costAmount(run.spent, estimateIn(Object.values(run.used ?? {})));
+  const known = costAmount(run.spent, estimateFlag(Object.values(run.used ?? {})));
   const spent = run.unknownCosts > 0 ? `cost unknown (${known} known)` : known;
   const cost = run.spec.limits.costMax === null ? spent : `${spent} of ${money(run.spec.limits.costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
@@ -101,7 +101,7 @@ function activeRow(task: work.TaskRecord, now: number, style: Style): Cell[] {
   const queued = task.state === 'queued' || task.state === 'landing';
   // A wrapped row would break the redraw, so a narrow terminal gets fewer columns.
   const wide = style.width >= 80;
-  const again = wide && task.failures > 0 ? `attempt ${task.failures + 1}` : '';
+  const attemptLabel = wide && task.failures > 0 ? `attempt ${task.failures + 1}` : '';
   const conflict = task.conflicts > 0 && attempt?.outcome === 'running';
   return [
     conflict
@@ -111,7 +111,7 @@ function activeRow(task: work.TaskRecord, now: number, style: Style): Cell[] {
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
     { text: style.width < 60 ? '' : task.state === 'queued' ? 'checking' : stateText(task), tone: 'dim' },
     { text: wide ? clean(attempt?.agent ?? '') : '', tone: 'dim' },
-    { text: again, tone: again === '' ? 'dim' : 'plain' },
+    { text: attemptLabel, tone: attemptLabel === '' ? 'dim' : 'plain' },
     { text: attempt === undefined ? '' : clock(now - attempt.startedAt), tone: 'dim' },
   ];
 }
@@ -120,25 +120,25 @@ function activeRow(task: work.TaskRecord, now: number, style: Style): Cell[] {
 export function newsLines(news: Exclude<RunNews, { kind: 'progress' }>, style: Style): string[] {
   if (news.kind === 'finding') return [clip(style, `  ${symbol(style, 'between')} ${clean(news.finding.title)}`, style.width)];
   const { verdict } = news;
-  const good = verdict.status === 'green';
+  const hasPassed = verdict.status === 'green';
   const time = formatDuration(verdict.durationMs);
   const counts = [
     verdict.passed > 0 ? `${verdict.passed} passed` : '',
     verdict.failed > 0 ? `${verdict.failed} failed` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const said = [
+  const resultText = [
     counts.length === 0 ? checkStatusText(verdict.status) : counts.join(', '),
     ...(verdict.status === 'timed-out' && counts.length > 0 ? ['timed out'] : []),
-    ...(good ? [time] : []),
+    ...(hasPassed ? [time] : []),
   ].join(', ');
   const cause = verdict.cause === '' ? '' : ` (${clean(verdict.cause)})`;
   const line = clip(
     style,
-    `${symbol(style, good ? 'landed' : 'refused')} baseline: ${clean(verdict.check)}  ${said}${cause}`,
+    `${symbol(style, hasPassed ? 'landed' : 'refused')} baseline: ${clean(verdict.check)}  ${resultText}${cause}`,
     style.width,
   );
-  return [style.paint(good ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
+  return [style.paint(hasPassed ? 'dim' : verdict.status === 'unavailable' ? 'plain' : 'alarm', line)];
 }
 
 /** The events between two views of a run. They are printed once, above the redrawn frame. */
@@ -170,11 +170,11 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
     const old = earlier.get(task.spec.id);
     if (old === task) continue;
     const name = `${clean(task.spec.id)} ${titleBeside(task.spec.id, task.spec.title)}`.trim();
-    const over = new Set(
+    const endedAttempts = new Set(
       (old?.attempts ?? []).filter((attempt) => attempt.outcome !== 'running').map((attempt) => attempt.fence),
     );
     for (const attempt of task.attempts) {
-      if (over.has(attempt.fence)) continue;
+      if (endedAttempts.has(attempt.fence)) continue;
       const first = attempt.violations[0];
       const because = first === undefined ? '' : `: ${first.rule}: ${clean(first.detail)}`;
       if (attempt.outcome === 'refused')

@@ -5,16 +5,16 @@
 import type { Problem } from '../../../platform/index.ts';
 import type { Rehearsal } from '../../../features/run/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { prepareFrom, type Ready } from './request.ts';
+import { prepareRunFromFlags, type PreparedRun } from './request.ts';
 import type { RehearsalDocument } from '../../shared/schema.ts';
-import { type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
+import { type ExitCode, fail, streamStyle, type Surface } from '../../shared/surface.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.ts';
 
-const RUNS_LOOKED_AT = 5; // recent runs to search for measured check durations
+const RECENT_RUNS_MAX = 5; // recent runs to search for measured check durations
 
 /** Simulates the run. Returns null if it has an agent for its tasks, no tasks, or too many to simulate. */
-export async function rehearsalOf({ fleet, prepared, file }: Ready): Promise<RehearsalDocument | null> {
+export async function estimateRun({ fleet, prepared, file }: PreparedRun): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
   // Imported on demand, so that a run with an agent does not load it.
@@ -23,13 +23,13 @@ export async function rehearsalOf({ fleet, prepared, file }: Ready): Promise<Reh
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],
   );
   const attemptPrice = prices.length === 0 ? null : { low: Math.min(...prices), high: Math.max(...prices) };
-  const played = rehearse(prepared, await measuredBefore(fleet), { ...REHEARSAL_MODEL, attemptPrice });
-  return played.ok ? documentOf(played.rehearsal) : null;
+  const simulated = rehearse(prepared, await recentCheckDurations(fleet), { ...REHEARSAL_MODEL, attemptPrice });
+  return simulated.ok ? estimateDocument(simulated.rehearsal) : null;
 }
 
 /** The duration of each check in milliseconds, from the baseline of the newest run that has one. */
-async function measuredBefore(fleet: Ready['fleet']): Promise<Record<string, number>> {
-  for (const { run } of (await fleet.list()).slice(0, RUNS_LOOKED_AT)) {
+async function recentCheckDurations(fleet: PreparedRun['fleet']): Promise<Record<string, number>> {
+  for (const { run } of (await fleet.list()).slice(0, RECENT_RUNS_MAX)) {
     // oxlint-disable-next-line no-await-in-loop -- the newest that has them ends it
     const found = await fleet.read(run);
     const verdicts = found.ok ? (found.value.view.run.baseline?.verdicts ?? []) : [];
@@ -38,7 +38,7 @@ async function measuredBefore(fleet: Ready['fleet']): Promise<Record<string, num
   return {};
 }
 
-function documentOf({ model, cost, ...rest }: Rehearsal): RehearsalDocument {
+function estimateDocument({ model, cost, ...rest }: Rehearsal): RehearsalDocument {
   const { makespanMs, attempts, wouldLand, wouldLandInTime, gate, byAgents } = rest;
   return {
     ...rest,
@@ -54,20 +54,20 @@ function documentOf({ model, cost, ...rest }: Rehearsal): RehearsalDocument {
 }
 
 /** Reports why the run did not start, together with its estimate. */
-export async function failRehearsed(ready: Ready, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
-  const rehearsal = await rehearsalOf(ready);
+export async function failWithEstimate(ready: PreparedRun, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
+  const rehearsal = await estimateRun(ready);
   if (rehearsal === null) return fail(surface, json, problem);
-  if (!json) surface.stdout.write(`${rehearsalLines(rehearsal, styleOf(surface, surface.stdout)).join('\n')}\n\n`);
+  if (!json) surface.stdout.write(`${estimateLines(rehearsal, streamStyle(surface, surface.stdout)).join('\n')}\n\n`);
   return fail(surface, json, problem, { rehearsal });
 }
 
 /** Reports a run that could not be prepared. If only its agents are missing, the report includes an estimate. */
-export async function failAlone(flags: Parsed, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
-  const ready = problem.kind === 'missing' ? await prepareFrom(flags, surface, true) : null;
-  return ready?.ok === true ? failRehearsed(ready.value, problem, surface, json) : fail(surface, json, problem);
+export async function failUnprepared(flags: Parsed, problem: Problem, surface: Surface, json: boolean): Promise<ExitCode> {
+  const ready = problem.kind === 'missing' ? await prepareRunFromFlags(flags, surface, true) : null;
+  return ready?.ok === true ? failWithEstimate(ready.value, problem, surface, json) : fail(surface, json, problem);
 }
 
-export function rehearsalLines(rehearsal: RehearsalDocument, style: Style): string[] {
+export function estimateLines(rehearsal: RehearsalDocument, style: Style): string[] {
   const { model, gate, tasks, makespanMs, attempts, wouldLand, wouldLandInTime, cost, byAgents } = rehearsal;
   const percent = (share: number): string => `${Math.round(share * 100)} %`;
   const dot = ` ${symbol(style, 'between')} `;

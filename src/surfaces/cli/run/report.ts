@@ -1,6 +1,6 @@
 /**
  * Renders the summary of a run for a terminal: what landed, what was rejected and why, and what is still open. Does no I/O. In a
- * summary, the check status `green` means passed and `red` failed, the outcome `refused` means rejected, and a probe is a search
+ * summary, the check status `passing` means passed and `failing` failed, the outcome `refused` means rejected, and a probe is a search
  * for work, such as lint findings.
  */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
@@ -14,9 +14,9 @@ import {
   checkStatusText,
   outcomeText,
   stopReasonText,
-  whenLeft,
-  goesOn,
-  standingOf,
+  unfinishedText,
+  continueCommands,
+  landedStatusText,
   tipVerdicts,
   costText,
   type Task,
@@ -25,7 +25,7 @@ import {
 import { spellOut } from '../../../core/structures/invisible-text.ts';
 type Attempt = Task['attempts'][number];
 
-const WITHOUT_RULE: Record<Attempt['outcome'], string> = {
+const OUTCOME_EXPLANATIONS: Record<Attempt['outcome'], string> = {
   running: 'still running',
   candidate: 'waiting for competing candidates',
   landed: 'landed',
@@ -45,19 +45,19 @@ const NOTES_SHOWN = 3;
 const MESSAGE_END_LINES = 2;
 const DETAIL_LINES = 3; // a failing assertion can be pages long
 
-export function report(summary: RunSummary, style: Style): string[] {
+export function runReportLines(summary: RunSummary, style: Style): string[] {
   const { tasks } = summary;
   const lines = [headline(summary, style)];
-  if (tasks.length === 0) lines.push(...whatIsHere(summary, style));
+  if (tasks.length === 0) lines.push(...repositoryOverview(summary, style));
   else {
-    const tried = tasks.filter((task) => !isOffer(task));
+    const tried = tasks.filter((task) => !isSuggestion(task));
     if (tried.length > 0) lines.push(...landedPart(tried, style));
     lines.push(
-      ...refusedPart(tasks, style),
+      ...rejectedPart(tasks, style),
       ...inputPart(summary, style),
       ...heldPart(summary, style),
       ...openPart(summary, style),
-      ...offeredPart(summary, style),
+      ...suggestedPart(summary, style),
     );
     lines.push(...findingsPart(summary, style));
     if (summary.swarm !== null) lines.push('', ...wrap(style, summary.swarm.why, 0));
@@ -65,7 +65,7 @@ export function report(summary: RunSummary, style: Style): string[] {
   }
   lines.push(...rememberedPart(summary, style), ...footer(summary, style));
   const next = [
-    ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? goesOn(summary) : []),
+    ...(summary.phase === 'interrupted' || summary.phase === 'stopped' ? continueCommands(summary) : []),
     ...(summary.landed > 0
       ? [`git diff HEAD...skein/${summary.run}`, `skein land ${summary.run}`, `skein pr ${summary.run}`]
       : []),
@@ -95,17 +95,17 @@ function headline(summary: RunSummary, style: Style): string {
   return `${style.paint('strong', `run ${summary.run}`)}  ${style.paint(tone, time)}`;
 }
 
-export function title(style: Style, text: string, count: string): string {
+export function sectionTitle(style: Style, text: string, count: string): string {
   return `${style.paint('strong', text)}${count === '' ? '' : `  ${style.paint('dim', count)}`}`;
 }
 
 function landedPart(tasks: readonly Task[], style: Style): string[] {
   const landed = tasks.filter((task) => task.state === 'landed');
-  if (landed.length === 0) return ['', title(style, 'landed', `0 of ${plural(tasks.length, 'task')}`)];
+  if (landed.length === 0) return ['', sectionTitle(style, 'landed', `0 of ${plural(tasks.length, 'task')}`)];
   const rows = landed.map((task): Cell[] => {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
     const files = winner?.files ?? [];
-    const closes = (winner?.vet?.closed.length ?? 0) + (winner?.vet?.more ?? 0);
+    const fixedCount = (winner?.vet?.closed.length ?? 0) + (winner?.vet?.more ?? 0);
     const added = files.reduce((sum, file) => sum + file.added, 0);
     const removed = files.reduce((sum, file) => sum + file.removed, 0);
     return [
@@ -115,19 +115,19 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
       { text: clean(winner?.agent ?? ''), tone: 'dim' },
       { text: plural(winner?.filesTotal ?? 0, 'file'), tone: 'dim' },
       { text: `+${added} -${removed}`, tone: 'dim' },
-      { text: closes === 0 ? '' : `fixes ${closes}`, tone: 'dim' },
+      { text: fixedCount === 0 ? '' : `fixes ${fixedCount}`, tone: 'dim' },
       { text: (task.commit ?? '').slice(0, 9), tone: 'dim' },
     ];
   });
   const lines = table(style, rows, [2, 1]).flatMap((line, i) => [
     line,
-    ...[standingOf(landed[i]!), ...changeNotes(landed[i]!)].flatMap((text) => quiet(style, text)),
+    ...[landedStatusText(landed[i]!), ...changeNotes(landed[i]!)].flatMap((text) => dimLines(style, text)),
     ...messageLines(landed[i]!.lastMessage, style),
   ]);
-  return ['', title(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
+  return ['', sectionTitle(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
 }
 
-function quiet(style: Style, text: string): string[] {
+function dimLines(style: Style, text: string): string[] {
   return text === '' ? [] : wrap(style, clean(text), 6).map((line) => style.paint('dim', line));
 }
 
@@ -150,14 +150,14 @@ function inputPart({ tasks }: RunSummary, style: Style): string[] {
     ...(task.lastMessage ?? '').split('\n').flatMap((line) => wrap(style, clean(line), 6)),
     ...nextLine(task, style),
   ]);
-  return ['', title(style, 'needs input', plural(asking.length, 'task')), ...lines];
+  return ['', sectionTitle(style, 'needs input', plural(asking.length, 'task')), ...lines];
 }
 
 function heldPart({ tasks }: RunSummary, style: Style): string[] {
   const held = tasks.filter(({ state }) => state === 'held');
   if (held.length === 0) return [];
   const lines = held.flatMap((task) => [...heldLines(task, style, VIOLATIONS_SHOWN), ...nextLine(task, style)]);
-  return ['', title(style, 'needs review', plural(held.length, 'change')), ...lines];
+  return ['', sectionTitle(style, 'needs review', plural(held.length, 'change')), ...lines];
 }
 
 /** Renders a task that is held for review, with at most `max` of the reasons. */
@@ -171,8 +171,8 @@ export function heldLines(task: Task, style: Style, max = Infinity): string[] {
       .flatMap(({ kind, detail }) =>
         beside(style, `      ${style.paint('conflict', kind)}  `, 8 + kind.length, clean(spellOut(detail)), Math.min(max, 20)),
       ),
-    ...(more > 0 ? quiet(style, `and ${more} more`) : []),
-    ...changeNotes(task).flatMap((text) => quiet(style, text)),
+    ...(more > 0 ? dimLines(style, `and ${more} more`) : []),
+    ...changeNotes(task).flatMap((text) => dimLines(style, text)),
     ...messageLines(task.lastMessage, style),
   ];
 }
@@ -193,11 +193,11 @@ function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   ].flatMap((text) => wrap(style, clean(text), 8));
 }
 
-function refusedPart(tasks: readonly Task[], style: Style): string[] {
+function rejectedPart(tasks: readonly Task[], style: Style): string[] {
   const count = tasks.flatMap((task) => task.attempts.filter(isRejected)).length;
   if (count === 0) return [];
   const lines = tasks.flatMap((task) =>
-    rejectionsOf(task, style).flatMap(({ first, last, agent, why }) => {
+    groupRejections(task, style).flatMap(({ first, last, agent, why }) => {
       const later = task.state === 'landed' ? style.paint('dim', ' (landed later)') : '';
       const which = first === last ? `attempt ${first}` : `attempts ${first}-${last}`;
       return [
@@ -206,7 +206,7 @@ function refusedPart(tasks: readonly Task[], style: Style): string[] {
       ];
     }),
   );
-  return ['', title(style, 'rejected', plural(count, 'attempt')), ...lines];
+  return ['', sectionTitle(style, 'rejected', plural(count, 'attempt')), ...lines];
 }
 
 function isRejected({ outcome }: Attempt): boolean {
@@ -221,7 +221,7 @@ interface Rejection {
 }
 
 /** Consecutive attempts of one agent that would print the same lines are listed once. */
-function rejectionsOf({ attempts }: Task, style: Style): Rejection[] {
+function groupRejections({ attempts }: Task, style: Style): Rejection[] {
   const rejections: Rejection[] = [];
   for (const [index, attempt] of attempts.entries()) {
     if (!isRejected(attempt)) continue;
@@ -236,7 +236,7 @@ function rejectionsOf({ attempts }: Task, style: Style): Rejection[] {
 
 function reasons(attempt: Attempt, style: Style): string[] {
   if (attempt.violations.length === 0) {
-    const how = WITHOUT_RULE[attempt.outcome];
+    const how = OUTCOME_EXPLANATIONS[attempt.outcome];
     if (attempt.failure === '') return [`      ${style.paint('dim', how)}`];
     return beside(style, `      ${style.paint('alarm', 'failed')}  `, 14, clean(attempt.failure.split('\n')[0]!), DETAIL_LINES);
   }
@@ -249,29 +249,29 @@ function reasons(attempt: Attempt, style: Style): string[] {
 }
 
 /**
- * Whether the task is only a suggestion: Skein found it, and no agent attempted it. Tasks of the goal `red`, which repair failing
+ * Whether the task is only a suggestion: Skein found it, and no agent attempted it. Tasks of the goal `failing`, which repair failing
  * checks, are never suggestions.
  */
-export function isOffer(task: Pick<Task, 'given' | 'goal' | 'attempts' | 'state'>): boolean {
+export function isSuggestion(task: Pick<Task, 'given' | 'goal' | 'attempts' | 'state'>): boolean {
   return !task.given && task.goal !== null && task.goal !== 'red' && task.attempts.length === 0 && task.state === 'open';
 }
 
-function offeredPart({ tasks, agentsFound }: RunSummary, style: Style): string[] {
-  const offers = tasks.filter(isOffer);
-  if (offers.length === 0) return [];
+function suggestedPart({ tasks, agentsFound }: RunSummary, style: Style): string[] {
+  const suggestions = tasks.filter(isSuggestion);
+  if (suggestions.length === 0) return [];
   const agent = agentsFound[0]?.name ?? "'./your-agent.sh {task}'";
-  const first = singleQuoted(clean(offers[0]!.title));
+  const first = singleQuoted(clean(suggestions[0]!.title));
   return [
     '',
-    title(style, 'suggested', `${plural(offers.length, 'task')} that you can give to an agent, for example:`),
+    sectionTitle(style, 'suggested', `${plural(suggestions.length, 'task')} that you can give to an agent, for example:`),
     `  skein run -m ${first} --agent ${agent}`,
   ];
 }
 
 function openPart(summary: RunSummary, style: Style): string[] {
-  const left = summary.tasks.filter((task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isOffer(task));
-  if (left.length === 0) return [];
-  const rows = left.map((task): Cell[] => [
+  const unfinished = summary.tasks.filter((task) => !['landed', 'held', 'needs-input'].includes(task.state) && !isSuggestion(task));
+  if (unfinished.length === 0) return [];
+  const rows = unfinished.map((task): Cell[] => [
     task.state === 'blocked'
       ? { text: symbol(style, 'blocked'), tone: 'dim' }
       : task.state === 'open' || task.state === 'failed'
@@ -279,17 +279,17 @@ function openPart(summary: RunSummary, style: Style): string[] {
         : { text: symbol(style, 'waiting'), tone: 'dim' },
     { text: clean(task.id) },
     { text: titleBeside(task.id, task.title) },
-    { text: forWhom(task, summary), tone: task.state === 'open' ? 'plain' : 'dim' },
+    { text: notDoneReason(task, summary), tone: task.state === 'open' ? 'plain' : 'dim' },
   ]);
   return [
     '',
-    title(style, 'not done', plural(left.length, 'task')),
+    sectionTitle(style, 'not done', plural(unfinished.length, 'task')),
     ...table(style, rows, [2, 1]).flatMap((line, i) => [
       line,
-      ...(isUntried(left[i]!) ? whyUntried(left[i]!, style) : []),
+      ...(isUntried(unfinished[i]!) ? whyUntried(unfinished[i]!, style) : []),
       // The message of a rejected attempt is already shown in the "rejected" section.
-      ...(left[i]!.attempts.slice(-1).some(isRejected) ? [] : messageLines(left[i]!.lastMessage, style)),
-      ...nextLine(left[i]!, style),
+      ...(unfinished[i]!.attempts.slice(-1).some(isRejected) ? [] : messageLines(unfinished[i]!.lastMessage, style)),
+      ...nextLine(unfinished[i]!, style),
     ]),
   ];
 }
@@ -303,7 +303,7 @@ function whyUntried({ detail }: Task, style: Style): string[] {
   return wrap(style, clean(detail), 6).map((line) => style.paint('dim', line));
 }
 
-function forWhom(task: Task, summary: RunSummary): string {
+function notDoneReason(task: Task, summary: RunSummary): string {
   const state = new Map(summary.tasks.map((other) => [other.id, other.state]));
   switch (task.state) {
     case 'open':
@@ -317,17 +317,17 @@ function forWhom(task: Task, summary: RunSummary): string {
       if (summary.reason === 'baseline-failed') return 'not started';
       if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0)
         return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
-      return summary.phase === 'stopped' || summary.phase === 'interrupted' ? whenLeft(summary) : task.state;
+      return summary.phase === 'stopped' || summary.phase === 'interrupted' ? unfinishedText(summary) : task.state;
   }
 }
 
 /** The report of a run without tasks: the repository's checks, the findings and the agents on PATH. */
-function whatIsHere(summary: RunSummary, style: Style): string[] {
+function repositoryOverview(summary: RunSummary, style: Style): string[] {
   const lines: string[] = [];
   const verdicts = summary.baseline?.verdicts ?? [];
   const sources = new Map(summary.checks.map((check) => [check.name, check.source]));
   const none = summary.checks.length === 0 ? 'none found' : 'stopped before they finished';
-  lines.push('', title(style, 'checks', verdicts.length === 0 ? none : `on commit ${summary.base.commit.slice(0, 9)}`));
+  lines.push('', sectionTitle(style, 'checks', verdicts.length === 0 ? none : `on commit ${summary.base.commit.slice(0, 9)}`));
   const rows = table(
     style,
     verdicts.map((verdict) => verdictRow(verdict, sources.get(verdict.check) ?? '', style)),
@@ -348,20 +348,20 @@ function whatIsHere(summary: RunSummary, style: Style): string[] {
     );
   if (summary.baseline?.serial === true)
     lines.push(...wrap(style, 'Tests run serially, because concurrent runs gave different results.', 2));
-  const said = summary.baseline?.notes ?? [];
-  for (const note of said.slice(0, NOTES_SHOWN)) lines.push(...wrap(style, clean(note), 2));
-  if (said.length > NOTES_SHOWN) lines.push(style.paint('dim', `  and ${said.length - NOTES_SHOWN} more notes: --json`));
+  const baselineNotes = summary.baseline?.notes ?? [];
+  for (const note of baselineNotes.slice(0, NOTES_SHOWN)) lines.push(...wrap(style, clean(note), 2));
+  if (baselineNotes.length > NOTES_SHOWN) lines.push(style.paint('dim', `  and ${baselineNotes.length - NOTES_SHOWN} more notes: --json`));
 
   lines.push(...findingsPart(summary, style));
-  const red = verdicts.filter((verdict) => verdict.status === 'red' || verdict.status === 'timed-out');
-  lines.push('', title(style, 'agents', summary.agentsFound.length === 0 ? 'none on PATH' : 'found on PATH, not started'));
-  const job = red.length === 0 ? `-m 'what to do'` : `-m 'make "${clean(red[0]!.check).replaceAll(/['"]/g, '')}" pass'`;
+  const failing = verdicts.filter((verdict) => verdict.status === 'red' || verdict.status === 'timed-out');
+  lines.push('', sectionTitle(style, 'agents', summary.agentsFound.length === 0 ? 'none on PATH' : 'found on PATH, not started'));
+  const taskFlag = failing.length === 0 ? `-m 'what to do'` : `-m 'make "${clean(failing[0]!.check).replaceAll(/['"]/g, '')}" pass'`;
   for (const agent of summary.agentsFound) {
     lines.push(`  ${agent.name}`);
-    lines.push(`      skein run ${job} --agent ${agent.name}`);
+    lines.push(`      skein run ${taskFlag} --agent ${agent.name}`);
     lines.push(style.paint('dim', `      runs: ${agent.command}`));
   }
-  if (summary.agentsFound.length === 0) lines.push(`      skein run ${job} --agent './your-agent.sh {task}'`);
+  if (summary.agentsFound.length === 0) lines.push(`      skein run ${taskFlag} --agent './your-agent.sh {task}'`);
   return lines;
 }
 
@@ -371,7 +371,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   const findings = probes.flatMap((probe) => probe.findings);
   const beyond = probes.reduce((sum, probe) => sum + probe.more, 0);
   if (findings.length > 0) {
-    lines.push('', title(style, 'found', plural(findings.length + beyond, 'finding')));
+    lines.push('', sectionTitle(style, 'found', plural(findings.length + beyond, 'finding')));
     for (const kind of new Set(findings.map((finding) => finding.kind))) {
       const some = findings.filter((finding) => finding.kind === kind);
       for (const finding of some.slice(0, FINDINGS_SHOWN)) {
@@ -384,7 +384,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   }
   const measures = probes.flatMap((probe) => probe.measures).filter((measure) => measure.name !== 'detection-power');
   if (measures.length > 0) {
-    lines.push('', title(style, 'measured', ''));
+    lines.push('', sectionTitle(style, 'measured', ''));
     for (const measure of measures) lines.push(...wrap(style, clean(measure.text), 2));
   }
   for (const probe of probes) {
@@ -399,7 +399,7 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
 }
 
 /** The mutation score, which is shown beside passing checks to indicate how much they would detect. */
-export function detectionPower(summary: Pick<RunSummary, 'probes'>): string {
+export function formatMutationScore(summary: Pick<RunSummary, 'probes'>): string {
   const measure = summary.probes.flatMap((probe) => probe.measures).find((each) => each.name === 'detection-power');
   return measure === undefined ? 'not measured' : measure.text;
 }
@@ -411,21 +411,21 @@ export function verdictRow(verdict: Verdict, source: string, style: Style): Cell
     verdict.skipped > 0 ? `${verdict.skipped} skipped` : '',
     verdict.findings > 0 ? plural(verdict.findings, 'finding') : '',
   ].filter((text) => text !== '');
-  const good = verdict.status === 'green';
+  const hasPassed = verdict.status === 'green';
   const unavailable = verdict.status === 'unavailable';
-  const said = (unavailable ? '' : counts.join(', ')) || checkStatusText(verdict.status);
+  const resultText = (unavailable ? '' : counts.join(', ')) || checkStatusText(verdict.status);
   return [
-    good
+    hasPassed
       ? { text: symbol(style, 'landed'), tone: 'dim' }
       : { text: symbol(style, unavailable ? 'unavailable' : 'refused'), tone: unavailable ? 'plain' : 'alarm' },
     { text: clean(verdict.check) },
-    { text: said, tone: good ? 'dim' : 'plain' },
+    { text: resultText, tone: hasPassed ? 'dim' : 'plain' },
     { text: unavailable ? '' : verdict.cached ? 'cached' : formatDuration(verdict.durationMs), tone: 'dim' },
     { text: clean(source), tone: 'dim' },
   ];
 }
 
-function names(verdicts: readonly Verdict[]): string {
+function checkNames(verdicts: readonly Verdict[]): string {
   return verdicts.map((verdict) => clean(verdict.check)).join(', ');
 }
 
@@ -433,21 +433,21 @@ function names(verdicts: readonly Verdict[]): string {
 function checksLine(summary: RunSummary, style: Style): string[] {
   const verdicts = tipVerdicts(summary) ?? summary.baseline?.verdicts ?? [];
   if (verdicts.length === 0) return [`${style.paint('strong', 'checks')}  ${style.paint('dim', 'none ran')}`];
-  const bad = verdicts.filter((verdict) => verdict.status !== 'green');
-  const green = verdicts.filter((verdict) => verdict.status === 'green');
+  const notPassing = verdicts.filter((verdict) => verdict.status !== 'green');
+  const passing = verdicts.filter((verdict) => verdict.status === 'green');
   const lines =
-    green.length === 0
+    passing.length === 0
       ? []
       : [
-          `${style.paint('strong', 'checks')}  ${style.paint('dim', clip(style, `${tipVerdicts(summary) === null ? 'passed at baseline' : 'passed'}: ${names(green)}`, style.width - 8))}`,
+          `${style.paint('strong', 'checks')}  ${style.paint('dim', clip(style, `${tipVerdicts(summary) === null ? 'passed at baseline' : 'passed'}: ${checkNames(passing)}`, style.width - 8))}`,
         ];
-  if (green.length > 0) lines.push(...wrap(style, `mutation score: ${detectionPower(summary)}`, 8));
-  for (const { status, check, cause } of bad) {
+  if (passing.length > 0) lines.push(...wrap(style, `mutation score: ${formatMutationScore(summary)}`, 8));
+  for (const { status, check, cause } of notPassing) {
     const word = checkStatusText(status);
     const why = cause === '' ? '' : `: ${clean(cause)}`;
-    const said = clip(style, `${word}: ${clean(check)}${why}`, style.width - 8);
+    const lineText = clip(style, `${word}: ${clean(check)}${why}`, style.width - 8);
     lines.push(
-      `${lines.length === 0 ? `${style.paint('strong', 'checks')}  ` : ' '.repeat(8)}${style.paint(status === 'unavailable' ? 'plain' : 'alarm', said.slice(0, word.length))}${said.slice(word.length)}`,
+      `${lines.length === 0 ? `${style.paint('strong', 'checks')}  ` : ' '.repeat(8)}${style.paint(status === 'unavailable' ? 'plain' : 'alarm', lineText.slice(0, word.length))}${lineText.slice(word.length)}`,
     );
   }
   return lines;

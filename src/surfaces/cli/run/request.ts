@@ -4,13 +4,13 @@ import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
 import { withGoalModules } from '../../../features/run/goal-modules.ts';
-import { limitsOfNobody } from '../../../features/run/config/limits.ts';
-import { requestOf, type Settings, settingsOf } from '../config/config.ts';
+import { checkLimitTargets } from '../../../features/run/config/limits.ts';
+import { buildRunRequest, type Settings, resolveSettings } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { SkeinFile } from '../../../features/run/config/skein-file.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 
-export interface Ready {
+export interface PreparedRun {
   readonly fleet: Fleet;
   readonly prepared: Prepared;
   readonly settings: Settings;
@@ -18,18 +18,18 @@ export interface Ready {
 }
 
 /** Prepares the run. With `alone`, it ignores the requested agents, so that an estimate is possible without them. */
-export async function prepareFrom(flags: Parsed, surface: Surface, alone = false): Promise<Outcome<Ready>> {
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return here;
-  const fleet = here.value;
+export async function prepareRunFromFlags(flags: Parsed, surface: Surface, alone = false): Promise<Outcome<PreparedRun>> {
+  const opened = await surface.openFleet(surface.cwd);
+  if (!opened.ok) return opened;
+  const fleet = opened.value;
   const read = await skeinFile(fleet.repository);
   if (!read.ok) return read;
   const file = read.value;
-  const settings = settingsOf(flags, surface.env, file);
+  const settings = resolveSettings(flags, surface.env, file);
   if (!settings.ok) return settings;
   const hasTasks = flags.words.length > 0 || flags.all('message').length > 0;
   const packs = hasTasks && flags.all('goal').length === 0 ? [] : await surface.packs();
-  const given = requestOf(surface.cwd, flags, surface.env, file, settings.value, packs);
+  const given = buildRunRequest(surface.cwd, flags, surface.env, file, settings.value, packs);
   if (!given.ok) return given;
   const configured = file.directory === undefined ? {} : { directory: resolve(fleet.repository, file.directory) };
   const request = await withGoalModules({ ...configured, ...given.value }, { cwd: surface.cwd, repository: fleet.repository });
@@ -37,10 +37,10 @@ export async function prepareFrom(flags: Parsed, surface: Surface, alone = false
   const prepared = await fleet.prepare(alone ? { ...request.value, agents: [] } : request.value);
   if (!prepared.ok) return prepared;
   const { agents, agentsDefined } = request.value;
-  const meant = limitsOfNobody(flags, [
+  const limitCheck = checkLimitTargets(flags, [
     ...new Set([...agents, ...prepared.value.spec.agents].map(({ name }) => name)),
     ...agentsDefined,
   ]);
-  if (!meant.ok) return meant;
+  if (!limitCheck.ok) return limitCheck;
   return { ok: true, value: { fleet, prepared: prepared.value, settings: settings.value, file } };
 }

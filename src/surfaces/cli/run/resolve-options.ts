@@ -6,14 +6,14 @@ import type { ResolveOptions } from '../../../features/run/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { skeinFile, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
-import { settingsOf } from '../config/config.ts';
+import { resolveSettings } from '../config/config.ts';
 
-export async function resolveOptions(flags: Parsed, surface: Surface, repository: string): Promise<ResolveOptions> {
+export async function conflictResolutionOptions(flags: Parsed, surface: Surface, repository: string): Promise<ResolveOptions> {
   if (flags.on('no-resolve')) return {};
   const onResolve = (message: string): void => surface.stderr.write(`skein: ${clean(message)}\n`);
   const file = await skeinFile(repository);
   const day = file.ok ? file.value.limits?.['cost-day'] : undefined;
-  const settings = settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } });
+  const settings = resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } });
   // No agent may start while the daily budget is unknown, but finished work can still be delivered.
   return file.ok && settings.ok ? { resolve: true, costDayMax: settings.value.costDayMax.value, onResolve } : {};
 }

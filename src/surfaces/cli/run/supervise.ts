@@ -9,28 +9,28 @@ import { Notifier } from '../../../features/run/delivery/notifications.ts';
 import { ActivityWatch } from '../../shared/agent-activity.ts';
 import { eventsBetween, eventWriter, newsEvent, planEvent, withSteps } from './events.ts';
 import { preamble } from './plan-text.ts';
-import { type Details, frame, type Progress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
-import { report } from './report.ts';
+import { type Details, frame, type ProbeProgress, newsBetween, newsLines, Painter, ROWS_MAX } from './progress.ts';
+import { runReportLines } from './report.ts';
 import { traceSession } from './trace.ts';
 import { keepReport } from '../../report/write.ts';
-import { summarise, swarmIn } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, styleOf, type Surface } from '../../shared/surface.ts';
+import { summarise, estimateSwarm } from '../../shared/summary.ts';
+import { emit, type ExitCode, fail, streamStyle, type Surface } from '../../shared/surface.ts';
 
-export interface Watch {
+export interface RunDisplay {
   /** Shows the plan, before anything that costs money is started. */
   plan(prepared: Prepared): void;
   follow(live: LiveRun, activity: ActivityWatch): Promise<RunView>;
 }
 
 const FINDINGS_SHOWN = 3; // per kind during the run; the final report has more
-const AWAKE_MS = 60_000;
+const KEEP_ALIVE_MS = 60_000;
 const CLOCK_MS = 250; // refreshes the clock and the agents' steps; changes of the run are pushed
 
-export function watchOn(surface: Surface): Watch {
-  return surface.stderr.isTTY ? terminalWatch(surface) : eventWatch(surface);
+export function createRunDisplay(surface: Surface): RunDisplay {
+  return surface.stderr.isTTY ? terminalDisplay(surface) : eventDisplay(surface);
 }
 
-function eventWatch(surface: Surface): Watch {
+function eventDisplay(surface: Surface): RunDisplay {
   const write = eventWriter(
     (line) => surface.stderr.write(line),
     () => surface.now(),
@@ -46,22 +46,22 @@ function eventWatch(surface: Surface): Watch {
         for (const event of withSteps(eventsBetween(before, view), activity.poll(view))) write(live.run, event);
         before = view;
       };
-      const forget = live.onNews((news) => {
+      const stopListening = live.onNews((news) => {
         if (news.kind !== 'progress') write(live.run, newsEvent(news));
       });
       const stop = surface.every(CLOCK_MS, () => {
         if (before !== null) for (const event of withSteps([], activity.poll(before))) write(live.run, event);
       });
-      return until(live, surface, show, (text) => write(live.run, { type: 'note', text })).finally(() => {
+      return followUntilEnd(live, surface, show, (text) => write(live.run, { type: 'note', text })).finally(() => {
         stop();
-        forget();
+        stopListening();
       });
     },
   };
 }
 
-function terminalWatch(surface: Surface): Watch {
-  const style = styleOf(surface, surface.stderr);
+function terminalDisplay(surface: Surface): RunDisplay {
+  const style = streamStyle(surface, surface.stderr);
   return {
     plan: (prepared) => {
       for (const line of preamble(prepared, style)) surface.stderr.write(`${line}\n`);
@@ -69,14 +69,14 @@ function terminalWatch(surface: Surface): Watch {
     follow: async (live, activity) => {
       const painter = new Painter((text) => surface.stderr.write(text));
       let before: RunView | null = null;
-      const progress: Progress = new Map();
+      const progress: ProbeProgress = new Map();
       // Read the terminal size each time, because it may have been resized.
       const show = (view: RunView, said: readonly string[] = []): void => {
-        const now = styleOf(surface, surface.stderr);
+        const now = streamStyle(surface, surface.stderr);
         const linesMax = surface.stderr.rows - 4;
         const rows = Math.min(ROWS_MAX, linesMax);
         activity.poll(view);
-        const details: Details = { of: (task) => activity.of(task), linesMax };
+        const details: Details = { of: (task) => activity.forTask(task), linesMax };
         // Below 40 columns every line would wrap, so only the permanent lines are printed.
         const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), now, rows, progress, details);
         painter.paint([...newsBetween(before, view, now), ...said], lines);
@@ -84,18 +84,18 @@ function terminalWatch(surface: Surface): Watch {
       };
       const stop = surface.every(CLOCK_MS, () => show(live.view()));
       const said = new Map<string, number>();
-      const forget = live.onNews((news) => {
+      const stopListening = live.onNews((news) => {
         if (news.kind === 'progress') return void progress.set(news.probe, `${news.done} of ${news.of}`);
         const kind = news.kind === 'finding' ? `${news.probe}/${news.finding.kind}` : '';
         const count = (said.get(kind) ?? 0) + 1;
         said.set(kind, count);
-        if (kind === '' || count <= FINDINGS_SHOWN) show(live.view(), newsLines(news, styleOf(surface, surface.stderr)));
+        if (kind === '' || count <= FINDINGS_SHOWN) show(live.view(), newsLines(news, streamStyle(surface, surface.stderr)));
       });
       try {
-        return await until(live, surface, show, (text) => show(live.view(), [text]));
+        return await followUntilEnd(live, surface, show, (text) => show(live.view(), [text]));
       } finally {
         stop();
-        forget();
+        stopListening();
         painter.clear();
       }
     },
@@ -103,54 +103,54 @@ function terminalWatch(surface: Surface): Watch {
 }
 
 /** Shows every change until the run ends, and turns signals into a drain or a kill. */
-async function until(
+async function followUntilEnd(
   live: LiveRun,
   surface: Surface,
   show: (view: RunView) => void,
-  say: (text: string) => void,
+  printNote: (text: string) => void,
 ): Promise<RunView> {
   let interrupts = 0;
-  const forget = surface.onSignal((signal) => {
+  const stopListening = surface.onSignal((signal) => {
     if (signal !== 'SIGINT') {
-      say(`${signal}: stopping; continue with skein resume ${live.run}`);
+      printNote(`${signal}: stopping; continue with skein resume ${live.run}`);
       live.kill();
       return;
     }
     interrupts += 1;
     if (interrupts === 1) {
-      say('finishing running tasks and starting no new ones; press Ctrl-C again to stop immediately');
+      printNote('finishing running tasks and starting no new ones; press Ctrl-C again to stop immediately');
       live.drain();
     } else {
-      say(`stopping immediately; continue with skein resume ${live.run}`);
+      printNote(`stopping immediately; continue with skein resume ${live.run}`);
       live.kill();
     }
   });
   const unsubscribe = live.onChange(show);
-  if ((live.address ?? null) !== null) say(`metrics and health: ${live.address}/metrics, /healthz, /readyz`);
-  const awake = surface.every(AWAKE_MS, () => {}); // keeps the process alive even if the run holds nothing open
+  if ((live.address ?? null) !== null) printNote(`metrics and health: ${live.address}/metrics, /healthz, /readyz`);
+  const stopKeepAlive = surface.every(KEEP_ALIVE_MS, () => {}); // keeps the process alive even if the run holds nothing open
   try {
     show(live.view());
     const last = await live.ended;
     show(last);
     return last;
   } finally {
-    awake();
+    stopKeepAlive();
     unsubscribe();
-    forget();
+    stopListening();
   }
 }
 
 /** Follows a run to its end, prints its summary and returns its exit code. */
 export async function superviseRun(
   live: LiveRun,
-  watch: Watch,
+  watch: RunDisplay,
   surface: Surface,
   options: { fleet: Fleet; json: boolean; failOnOpen: boolean; agentsFound: Prepared['agentsFound']; notes: readonly string[] },
 ): Promise<ExitCode> {
   const exportTrace = traceSession(live.view(), surface);
   const target = surface.env['SKEIN_NOTIFY'] ?? '';
   const notifier = target === '' ? null : new Notifier(options.fleet.repository, live.run, target);
-  if (notifier !== null) live.onChange((changed) => notifier.see(changed));
+  if (notifier !== null) live.onChange((changed) => notifier.update(changed));
   let view: RunView;
   try {
     view = await watch.follow(live, new ActivityWatch(options.fleet.repository, live.run));
@@ -160,23 +160,23 @@ export async function superviseRun(
     return fail(surface, options.json, { kind: 'refused', what, details: [], next });
   }
   const { failOnOpen, agentsFound } = options;
-  const meanwhile = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
-  const held = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
-  const halts = held?.ok === true ? held.value : [];
-  notifier?.see(view);
+  const workingTreeChanges = (await live.meanwhile()).map((change) => `changed in your working tree during the run: ${change}`);
+  const activeHalts = view.run.phase === 'stopped' ? await options.fleet.halts() : null;
+  const halts = activeHalts?.ok === true ? activeHalts.value : [];
+  notifier?.update(view);
   const notes = [
     ...options.notes,
     ...(notifier === null ? [] : await closeNotifier(notifier, options.fleet, live.run)),
-    ...unguarded(view),
-    ...meanwhile,
+    ...uncheckedWarning(view),
+    ...workingTreeChanges,
     ...(await exportTrace(view)),
   ];
-  const swarm = await swarmIn(view);
+  const swarm = await estimateSwarm(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });
   const kept = await keepReport(options.fleet, ended, view);
   const summary = { ...ended, report: kept.path, notes: [...ended.notes, ...(kept.note === null ? [] : [kept.note])] };
-  emit(surface, options.json, summary, (style) => report(summary, style));
+  emit(surface, options.json, summary, (style) => runReportLines(summary, style));
   return summary.exit.code as ExitCode;
 }
 
@@ -186,7 +186,7 @@ async function closeNotifier(notifier: Notifier, fleet: Fleet, run: string): Pro
 }
 
 /** Warns when changes landed although no check, and no single test, passed at the start: nothing could have regressed. */
-function unguarded({ run }: RunView): string[] {
+function uncheckedWarning({ run }: RunView): string[] {
   if (run.baseline === null || run.landed === 0) return [];
   if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) return [];
   const why = run.baseline.verdicts.length === 0 ? 'no check was found' : 'no check passed at the start';

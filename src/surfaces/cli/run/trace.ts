@@ -6,7 +6,7 @@ import { type Span, startSpan } from '../../../platform/tracing/spans.ts';
 import { parseTrace } from '../../../core/ports/trace-context.ts';
 import type { Surface } from '../../shared/surface.ts';
 
-const MICRO = 1e6;
+const MICROS_PER_USD = 1e6;
 const FLUSH_SPANS = 400; // the exporter drops what exceeds its queue
 const FAILURES: ReadonlySet<string> = new Set(['refused', 'conflict', 'agent-failed']);
 
@@ -30,7 +30,7 @@ export function traceSession(first: RunView, surface: Surface): (last: RunView) 
       'gen_ai.workflow.name': 'run',
       'skein.run.id': run.spec.run,
       'skein.run.reason': run.reason,
-      'skein.usage.tokens': tokensOf(run) - (isResumed ? tokensOf(first.run) : 0),
+      'skein.usage.tokens': totalTokens(run) - (isResumed ? totalTokens(first.run) : 0),
     });
     root.end(endedAt);
     let unflushed = 0;
@@ -62,7 +62,7 @@ function traceTask(root: Span, { spec, state }: work.TaskRecord, attempts: reado
       'gen_ai.agent.name': agent,
       'skein.attempt': fence,
       'skein.outcome': outcome,
-      'skein.usage.usd': cost === null ? undefined : cost / MICRO,
+      'skein.usage.usd': cost === null ? undefined : cost / MICROS_PER_USD,
     });
     if (FAILURES.has(outcome)) span?.fail(outcome, violations.map(({ rule }) => rule).join(', '));
     span?.end(endedAt ?? runEnd);
@@ -70,6 +70,6 @@ function traceTask(root: Span, { spec, state }: work.TaskRecord, attempts: reado
   task.end(attempts.at(-1)!.endedAt ?? runEnd);
 }
 
-function tokensOf({ used = {} }: work.RunRecord): number {
+function totalTokens({ used = {} }: work.RunRecord): number {
   return Object.values(used).reduce((sum, { tokens }) => sum + tokens, 0);
 }

@@ -9,7 +9,7 @@ const TIME_WIDTH = 7;
 /** `since` is when the attempt began. Unless `full`, a tool's input and output are shortened. */
 export function eventLines(event: TranscriptEvent, since: number, full: boolean, style: Style): string[] {
   if (event.type === 'start') return [];
-  const [label, tone] = labelOf(event);
+  const [label, tone] = eventLabel(event);
   const indent = ' '.repeat(TIME_WIDTH + LABEL_WIDTH + 4);
   const body = full ? (event.input ?? event.text) : event.text;
   const text = event.tool === undefined || event.tool === '' ? body : `${event.tool}  ${body}`;
@@ -26,7 +26,7 @@ export function eventLines(event: TranscriptEvent, since: number, full: boolean,
   });
 }
 
-function labelOf({ type, ok }: TranscriptEvent): readonly [string, Tone] {
+function eventLabel({ type, ok }: TranscriptEvent): readonly [string, Tone] {
   if (type === 'tool-call') return ['call', 'plain'];
   if (type === 'tool-result') return ok === false ? ['failed', 'conflict'] : ['result', 'dim'];
   if (type === 'denial') return ['denied', 'alarm'];

@@ -2,12 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
-import { messageOf } from '../../../core/kernel/errors.ts';
+import { errorMessage } from '../../../core/kernel/errors.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { readFleetShards } from '../../../operations/fleet-shards.ts';
 import { failure, ProblemError, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
-import { homeOf, locationOf } from '../../shared/home.ts';
+import { resolveHome, locationFromFlags } from '../../shared/home.ts';
 import { hint } from '../../shared/nearest.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
@@ -27,25 +27,25 @@ const REASON_CHARS_MAX = 200;
 export async function shardsCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const json = wantsJson(surface, flags.on('json'));
   const [action = 'status', ...words] = flags.words;
-  const wrong = (what: string): Error => failure('usage', what, 'skein help shards');
-  if (!Object.hasOwn(ACTIONS, action)) throw wrong(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
+  const usageError = (what: string): Error => failure('usage', what, 'skein help shards');
+  if (!Object.hasOwn(ACTIONS, action)) throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
   for (const [other, names] of Object.entries(ACTIONS)) {
     const stray = names.find((name) => other !== action && (flags.on(name) || flags.text(name) !== null));
-    if (stray !== undefined) throw wrong(`--${stray} applies only to skein shards ${other}`);
+    if (stray !== undefined) throw usageError(`--${stray} applies only to skein shards ${other}`);
   }
   const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
-  if (extra !== undefined) throw wrong(`unexpected argument "${extra}" for skein shards ${action}`);
+  if (extra !== undefined) throw usageError(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
   if (action !== 'status' && words.length === 0)
-    throw wrong(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
+    throw usageError(`skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`);
   const cluster = action === 'status' ? clusterSettings(flags, surface) : {};
   const create = action === 'spawn' || cluster.store !== undefined;
-  const home = unwrap(homeOf(flags, surface, { create }));
+  const home = unwrap(resolveHome(flags, surface, { create }));
   if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home, flags, surface, json);
   const reading = await readShards(home, flags.text('fleet'));
   if (action === 'retire') return retire(home, reading.shards, flags, surface, json);
   const { fleetShards, unreadable } = await readFleetShards(
-    { ...locationOf(flags, surface), home, create, cluster },
+    { ...locationFromFlags(flags, surface), home, create, cluster },
     flags.text('fleet'),
   );
   const all = { ...reading, fleetShards, unreadable: [...reading.unreadable, ...unreadable] };
@@ -67,7 +67,7 @@ function init(file: string, surface: Surface, json: boolean): ExitCode {
     writeFileSync(path, STARTER, { flag: 'wx' });
   } catch (error) {
     const exists = (error as NodeJS.ErrnoException).code === 'EEXIST';
-    const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${messageOf(error)}`;
+    const what = exists ? `${file} exists already and was left as it is` : `cannot write ${file}: ${errorMessage(error)}`;
     throw failure('refused', what, 'skein shards init OTHER-FILE');
   }
   emit(surface, json, { schema: 'skein.shards-init.v1', file: path, next }, (style) => [
@@ -85,19 +85,19 @@ async function retire(
   json: boolean,
 ): Promise<ExitCode> {
   const reason = flags.text('reason') ?? `skein shards retire, by ${surface.env['USER'] ?? 'an operator'}`;
-  const wrong = (what: string, next = 'skein shards status'): Error => failure('usage', what, next);
-  if (reason.length > REASON_CHARS_MAX) throw wrong(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
+  const usageError = (what: string, next = 'skein shards status'): Error => failure('usage', what, next);
+  if (reason.length > REASON_CHARS_MAX) throw usageError(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
   const chosen: ShardReading[] = [];
   for (const name of new Set(flags.words.slice(1))) {
     const [shard, other] = all.filter((each) => each.name === name);
     const names = all.map((each) => each.name);
     if (shard === undefined)
-      throw wrong(
+      throw usageError(
         `there is no shard "${name}" in ${home}${hint(name, names)}`,
         'skein shards status; to stop a shard of a fleet, skein halt agent:FLEET/NAME',
       );
     if (other !== undefined)
-      throw wrong(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
+      throw usageError(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
     if (shard.state === 'stopped') {
       const what = `${name} is not running, so it cannot hand over its work`;
       throw failure('refused', what, 'start it, then retire it');

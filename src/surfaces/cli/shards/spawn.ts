@@ -4,7 +4,7 @@ import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { extname, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { checkShardOptions, openShard, type Shard, type ShardOptions } from '../../../features/shards/index.ts';
-import { isPlainObject, messageOf } from '../../../core/kernel/index.ts';
+import { isPlainObject, errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -31,7 +31,7 @@ interface StartReport {
 export async function spawnShards(home: string, flags: Parsed, surface: Surface, json: boolean): Promise<ExitCode> {
   const [, file = '', ...names] = flags.words;
   const path = resolve(surface.cwd, file);
-  const loaded = await definitionsOf(path, names, home, flags);
+  const loaded = await loadShardDefinitions(path, names, home, flags);
   if (!loaded.ok) {
     await reportStart(loaded.problem.what);
     throw new ProblemError(loaded.problem);
@@ -41,7 +41,7 @@ export async function spawnShards(home: string, flags: Parsed, surface: Surface,
   const refuse = (details: readonly string[]): ExitCode =>
     fail(surface, json, { kind: 'refused', what: `not every shard of ${file} started`, details, next: 'skein shards status' });
   if (flags.on('foreground')) {
-    const error = await runHere([...loaded.value.values()], surface, announce);
+    const error = await runInForeground([...loaded.value.values()], surface, announce);
     return error === null ? 0 : refuse([error]);
   }
   const passed = ['fleet', 'name'].flatMap((flag) => (flags.text(flag) === null ? [] : [`--${flag}=${flags.text(flag)}`]));
@@ -60,7 +60,7 @@ function startedLine({ name, pid, log }: Spawned): string {
 }
 
 /** The validated options of the chosen shards, by their names in the file. */
-async function definitionsOf(
+async function loadShardDefinitions(
   path: string,
   names: readonly string[],
   home: string,
@@ -83,7 +83,7 @@ async function definitionsOf(
       all.set(options.name, options);
     }
   } catch (error) {
-    return usage(`cannot load ${path}: ${messageOf(error)}`, 'correct the file');
+    return usage(`cannot load ${path}: ${errorMessage(error)}`, 'correct the file');
   }
   const known = [...all.keys()];
   const unknown = names.find((name) => !all.has(name));
@@ -98,7 +98,7 @@ async function definitionsOf(
  * Runs the shards in this process until all have stopped. The first signal retires them, and a second closes them. Resolves with
  * an error message, or null.
  */
-async function runHere(
+async function runInForeground(
   definitions: readonly ShardOptions[],
   surface: Surface,
   announce: (shards: readonly Spawned[]) => void,
@@ -109,8 +109,8 @@ async function runHere(
       shards.push(await openShard(options));
     } catch (error) {
       await Promise.all(shards.map((shard) => shard.close()));
-      await reportStart(messageOf(error));
-      return `${options.name}: ${messageOf(error)}`;
+      await reportStart(errorMessage(error));
+      return `${options.name}: ${errorMessage(error)}`;
     }
   }
   let signals = 0;
@@ -145,12 +145,12 @@ function startInBackground(args: readonly string[], options: ShardOptions, surfa
   closeSync(output);
   return new Promise((done) => {
     const end = (error: string | null): void => {
-      clearTimeout(late);
+      clearTimeout(timeout);
       if (child.connected) child.disconnect();
       child.unref();
       done(error === null ? { name, pid: child.pid!, log } : `${name}: ${error}`);
     };
-    const late = setTimeout(() => {
+    const timeout = setTimeout(() => {
       child.kill('SIGKILL');
       end(`it did not open within ${START_MS_MAX / 1000} s; see ${log}`);
     }, START_MS_MAX);

@@ -21,7 +21,7 @@ export function shardLines({ shards, health, unreadable }: ShardsReading, style:
   const qualified = (fleet: string, name: string): string => clean(isOneFleet ? name : `${fleet}/${name}`);
   const hasRoles = shards.some(({ role }) => role !== null);
   const head = HEAD.map((text): Cell => ({ text: text === 'role' && !hasRoles ? '' : text, tone: 'dim' }));
-  const rows = shards.map((shard) => [{ text: qualified(shard.fleet, shard.name) }, ...cellsOf(shard)]);
+  const rows = shards.map((shard) => [{ text: qualified(shard.fleet, shard.name) }, ...shardCells(shard)]);
   const nodes = health.map(({ fleet, id, status, causes, dependsOn }): Cell[] => {
     const others = causes.filter((cause) => cause !== id);
     const why =
@@ -46,7 +46,7 @@ export function fleetShardLines(shards: readonly FleetShardReading[], style: Sty
   return rows.length === 0 ? [] : table(style, [head.map((text): Cell => ({ text, tone: 'dim' })), ...rows], [head.length - 1]);
 }
 
-function cellsOf({
+function shardCells({
   state,
   pid,
   load,

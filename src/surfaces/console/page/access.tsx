@@ -6,7 +6,7 @@ import {
   Failure,
   plural,
   type Problem,
-  problemOf,
+  toProblem,
   toast,
   useAction,
   useEffect,
@@ -20,7 +20,7 @@ interface Methods {
   readonly passkeys: boolean;
 }
 
-interface Answer<T> {
+interface FetchState<T> {
   readonly data?: T;
   readonly problem?: Problem;
 }
@@ -28,19 +28,19 @@ interface Answer<T> {
 const post = <T,>(url: string, body: unknown = {}): Promise<T> => call(url, { method: 'POST', body });
 
 /** Fetches the JSON at a URL, and again whenever `version` changes. */
-function useAnswer<T>(url: string, version = 0): Answer<T> {
-  const [state, setState] = useState<Answer<T>>({});
+function useFetch<T>(url: string, version = 0): FetchState<T> {
+  const [state, setState] = useState<FetchState<T>>({});
   useEffect(() => {
     void call<T>(url).then(
       (data) => setState({ data }),
-      (error: unknown) => setState({ problem: problemOf(error) }),
+      (error: unknown) => setState({ problem: toProblem(error) }),
     );
   }, [url, version]);
   return state;
 }
 
 function SignIn({ children }: { readonly children: View }): View {
-  const { data, problem } = useAnswer<Methods>('/auth/methods');
+  const { data, problem } = useFetch<Methods>('/auth/methods');
   if (data === undefined && problem === undefined) return <p role="status">Loading…</p>;
   if (data?.oidc !== true) return children;
   return (
@@ -57,7 +57,7 @@ function SignIn({ children }: { readonly children: View }): View {
 
 function Account(): View {
   const { how, roles } = useSession().person;
-  const { data } = useAnswer<Methods>('/auth/methods');
+  const { data } = useFetch<Methods>('/auth/methods');
   const { problem, start } = useAction();
   // Reload after signing out, so that no data stays in the page.
   const signOut = (): unknown => start(() => post('/auth/logout').then(() => location.reload()));
@@ -79,7 +79,7 @@ function Account(): View {
 function Passkeys(): View {
   const [registered, setRegistered] = useState(0);
   const [code, setCode] = useState<string | null>(null);
-  const list = useAnswer<{ readonly items: readonly unknown[] }>('/auth/passkeys', registered);
+  const list = useFetch<{ readonly items: readonly unknown[] }>('/auth/passkeys', registered);
   const { isPending, problem, start } = useAction();
   const ask = (): unknown => start(() => post('/auth/passkeys/code').then(() => setCode('')));
   const register = (event: Event): void => {

@@ -1,18 +1,18 @@
 /**
  * Sends commands for the mesh, such as `heal` and `freeze`, to `POST /act`, and shows the server's reply, which is lines of text.
  */
-import type { Answer } from './data.ts';
-import { call, problemOf, type View } from './ui.ts';
+import type { CommandReply } from './data.ts';
+import { call, toProblem, type View } from './ui.ts';
 
 /** Runs a command. With `plan` it changes nothing, and the reply says what it would do. */
-export function act(args: readonly string[], plan = false): Promise<Answer> {
-  return call<Answer>('/act', { method: 'POST', body: { args, plan } }).catch((error: unknown) => {
-    const { detail, next = '' } = problemOf(error);
+export function act(args: readonly string[], plan = false): Promise<CommandReply> {
+  return call<CommandReply>('/act', { method: 'POST', body: { args, plan } }).catch((error: unknown) => {
+    const { detail, next = '' } = toProblem(error);
     return { ok: false, says: [detail], next };
   });
 }
 
-export function Said({ answer }: { readonly answer: Answer }): View {
+export function CommandReplyNotice({ answer }: { readonly answer: CommandReply }): View {
   return (
     <div class={`notice said tone-${answer.ok ? 'ok' : 'bad'}`} role="status">
       {answer.says.map((line) => (

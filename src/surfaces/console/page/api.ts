@@ -69,7 +69,7 @@ export async function send(url: string, request: ApiRequest = {}, isRepeat = fal
   throw new ApiError(problem);
 }
 
-export function problemOf(error: unknown): Problem {
+export function toProblem(error: unknown): Problem {
   if (error instanceof ApiError) return error.problem;
   return { status: 0, code: 'failed', detail: error instanceof Error ? error.message : String(error) };
 }
@@ -81,7 +81,7 @@ export interface ServerEvent {
 }
 
 /** Parses the server-sent events of a response. `onBytes` is called whenever data arrives, even a heartbeat. */
-export async function* eventsOf(response: Response, onBytes: () => void): AsyncGenerator<ServerEvent> {
+export async function* readServerEvents(response: Response, onBytes: () => void): AsyncGenerator<ServerEvent> {
   const reader = response.body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (let part = await reader.read(); !part.done; part = await reader.read()) {

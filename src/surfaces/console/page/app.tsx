@@ -9,7 +9,7 @@ import { recoveries, signedOut } from './api.ts';
 import type { Area } from './area.ts';
 import { Load } from './components/states.tsx';
 import type { View } from './figures.ts';
-import { Brand, Frame, sectionsOf } from './frame.tsx';
+import { Brand, Frame, availableSections } from './frame.tsx';
 import { useData } from './resources.ts';
 import { endpoint } from './routes.ts';
 import { session } from './session.ts';
@@ -80,5 +80,5 @@ function SignIn(): View {
 
 recoveries.push(...areas.flatMap(({ recover }) => recover ?? []));
 token.watch(() => token.value === '' || signedOut.set(false));
-followAddress(`/${sectionsOf(areas)[0]!.id}`);
+followAddress(`/${availableSections(areas)[0]!.id}`);
 render(<App />, document.querySelector('#app')!);

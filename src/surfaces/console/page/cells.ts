@@ -14,12 +14,12 @@
  *   5  person     a filled square (the agent stands for a person)
  */
 const CELL = 4;
-const ACROSS = 5; // agents per row of a cluster, and clusters per row of a sector
+const PER_ROW = 5; // agents per row of a cluster, and clusters per row of a sector
 const CLUSTER_GAP = 2;
 const SECTOR_GAP = 12;
-const SECTORS_ACROSS = 10;
+const SECTORS_PER_ROW = 10;
 /** The byte of a position that has no agent. */
-const NOBODY = 255;
+const NO_AGENT = 255;
 export const SHADES = 8;
 
 /** The bounding box of a sector in pixels. `counts` has the number of its agents in each state, indexed by state. */
@@ -44,11 +44,11 @@ export interface CellMap {
  */
 export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerCluster: number): CellMap {
   const sectors = cells.length / (clustersPerSector * agentsPerCluster);
-  const down = Math.ceil(agentsPerCluster / ACROSS);
-  const clustersAcross = Math.min(ACROSS, clustersPerSector);
-  const sectorWidth = clustersAcross * (ACROSS * CELL + CLUSTER_GAP) - CLUSTER_GAP;
-  const sectorHeight = Math.ceil(clustersPerSector / clustersAcross) * (down * CELL + CLUSTER_GAP) - CLUSTER_GAP;
-  const sectorsAcross = Math.min(SECTORS_ACROSS, sectors);
+  const rowsPerCluster = Math.ceil(agentsPerCluster / PER_ROW);
+  const clustersAcross = Math.min(PER_ROW, clustersPerSector);
+  const sectorWidth = clustersAcross * (PER_ROW * CELL + CLUSTER_GAP) - CLUSTER_GAP;
+  const sectorHeight = Math.ceil(clustersPerSector / clustersAcross) * (rowsPerCluster * CELL + CLUSTER_GAP) - CLUSTER_GAP;
+  const sectorsAcross = Math.min(SECTORS_PER_ROW, sectors);
   const width = sectorsAcross * (sectorWidth + SECTOR_GAP) - SECTOR_GAP;
   const height = Math.ceil(sectors / sectorsAcross) * (sectorHeight + SECTOR_GAP) - SECTOR_GAP;
   const pixels = new Uint8Array(width * height);
@@ -60,18 +60,18 @@ export function cellMap(cells: Uint8Array, clustersPerSector: number, agentsPerC
     for (let cluster = 0; cluster < clustersPerSector; cluster++)
       for (let place = 0; place < agentsPerCluster; place++) {
         const cell = cells[(sector * clustersPerSector + cluster) * agentsPerCluster + place]!;
-        if (cell === NOBODY) continue;
+        if (cell === NO_AGENT) continue;
         counts[cell & 7]! += 1;
-        const x = left + (cluster % clustersAcross) * (ACROSS * CELL + CLUSTER_GAP) + (place % ACROSS) * CELL;
-        const y = top + Math.floor(cluster / clustersAcross) * (down * CELL + CLUSTER_GAP) + Math.floor(place / ACROSS) * CELL;
-        fill(pixels, width, x, y, cell);
+        const x = left + (cluster % clustersAcross) * (PER_ROW * CELL + CLUSTER_GAP) + (place % PER_ROW) * CELL;
+        const y = top + Math.floor(cluster / clustersAcross) * (rowsPerCluster * CELL + CLUSTER_GAP) + Math.floor(place / PER_ROW) * CELL;
+        drawCell(pixels, width, x, y, cell);
       }
     boxes.push({ left, top, width: sectorWidth, height: sectorHeight, counts });
   }
   return { width, height, pixels, sectors: boxes };
 }
 
-function fill(pixels: Uint8Array, width: number, x: number, y: number, cell: number): void {
+function drawCell(pixels: Uint8Array, width: number, x: number, y: number, cell: number): void {
   const state = cell & 7;
   // Reduce the 32 impedance steps to 8 shades.
   const shade = Math.min(SHADES - 1, (cell >> 3) >> 2);
@@ -89,7 +89,7 @@ function fill(pixels: Uint8Array, width: number, x: number, y: number, cell: num
 }
 
 /** The map's colours and the names of agent states and classes, which the server embeds in the page. */
-export interface Boot {
+export interface BootData {
   /** The colour for each palette index, in the light and in the dark theme. */
   readonly palettes: readonly [readonly string[], readonly string[]];
   readonly states: readonly string[];

@@ -3,16 +3,16 @@
  * each class of agents was sent the operation (`toldMs`) and when it was ready. The arrival chart is a histogram of the commit
  * times around T.
  */
-import type { Boot } from './cells.ts';
+import type { BootData } from './cells.ts';
 import type { Operation } from './data.ts';
-import { whole, type View } from './figures.ts';
+import { formatInteger, type View } from './figures.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const FROM_MS = -10; // the arrival histogram starts 10 ms before T, and has bins of `STEP_MS`
 const STEP_MS = 0.5;
 const [WIDTH, HEIGHT] = [640, 160];
 
-export function Formation({ last, boot }: { readonly last: Operation; readonly boot: Boot }): View {
+export function DispatchChart({ last, boot }: { readonly last: Operation; readonly boot: BootData }): View {
   const [left, right] = [76, 612];
   // Class 5 is people, who take no part in timed operations.
   const classes = last.classes.filter(({ agentClass, told }) => agentClass < 5 && told > 0);
@@ -62,7 +62,7 @@ export function Formation({ last, boot }: { readonly last: Operation; readonly b
   );
 }
 
-export function Arrival({ last }: { readonly last: Operation }): View {
+export function ArrivalChart({ last }: { readonly last: Operation }): View {
   const { arrival, windowMs, inWindow, invited } = last;
   const [base, left] = [HEIGHT - 20, 34];
   const bins = arrival.flatMap((count, i) => (count === 0 ? [] : [{ count, at: FROM_MS + i * STEP_MS }]));
@@ -77,7 +77,7 @@ export function Arrival({ last }: { readonly last: Operation }): View {
     <svg
       viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
       role="img"
-      aria-label={`${whole(inWindow)} of ${whole(invited)} committed within ${windowMs} ms of T`}
+      aria-label={`${formatInteger(inWindow)} of ${formatInteger(invited)} committed within ${windowMs} ms of T`}
     >
       <rect
         class="window"

@@ -5,7 +5,7 @@ export type Mesh = Schema<'NumberedMesh'>;
 export type Operation = NonNullable<Mesh['last']>;
 
 /** The reply of `POST /act`: whether the command succeeded, the lines of text to show (`says`), and a suggested next command. */
-export interface Answer {
+export interface CommandReply {
   readonly ok: boolean;
   readonly says: readonly string[];
   readonly next: string;

@@ -5,12 +5,12 @@ import { INVISIBLE } from '../../../core/structures/invisible-text.ts';
 export type View = JSX.Element;
 const english = new Intl.NumberFormat('en');
 /** Rounds to an integer, with thousands separators. */
-export const whole = (value: number): string => english.format(Math.round(value));
+export const formatInteger = (value: number): string => english.format(Math.round(value));
 /** A percentage with one decimal. It is rounded down, so that it shows 100 only if `part` is the whole. */
 export const percent = (part: number, of: number): string =>
   of === 0 ? '0' : part === of ? '100' : (Math.floor((1000 * part) / of) / 10).toFixed(1);
 
-export const clock = (at: number): string => new Date(at).toTimeString().slice(0, 8);
+export const formatClockTime = (at: number): string => new Date(at).toTimeString().slice(0, 8);
 
 /** Anything that can be rendered: text, a number, a view, a list of them, or nothing. */
 export type Content = ComponentChildren;
@@ -26,7 +26,7 @@ export function formatDollars(dollars: number): string {
 
 /** A count with its noun, such as `1 task` or `2,000 tasks`. */
 export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${whole(count)} ${count === 1 ? one : many}`;
+  return `${formatInteger(count)} ${count === 1 ? one : many}`;
 }
 
 /**
@@ -40,7 +40,7 @@ const ORDINARY =
  * Shows invisible characters in prose as escapes, so that text cannot pass for other text. Text that is to be approved uses the
  * stricter `Exact` component.
  */
-export function visible(text: string): string {
+export function escapeInvisible(text: string): string {
   return text.replaceAll(INVISIBLE, (char: string, at: number) => {
     ORDINARY.lastIndex = at;
     if (ORDINARY.test(text)) return char;

@@ -1,13 +1,13 @@
 /** The frame around every view of the console: the top bar, the navigation, the connection status and the keyboard help. */
 import { useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { problemOf } from './api.ts';
+import { toProblem } from './api.ts';
 import type { Area } from './area.ts';
 import { isDark, toggleTheme } from './color-scheme.ts';
 import { Dialog, Overlays } from './components/dialog.tsx';
 import { Icon, type IconName } from './components/icons.tsx';
 import { Facts, PageHeader } from './components/layout.tsx';
 import { Empty, Failure } from './components/states.tsx';
-import { clock, type Content, type View } from './figures.ts';
+import { formatClockTime, type Content, type View } from './figures.ts';
 import { moveRow, shortcuts, useShortcut } from './keyboard.ts';
 import { link, match, navigate, place } from './router.ts';
 import { useSession } from './session.ts';
@@ -35,7 +35,7 @@ interface Props {
   readonly areas: readonly Area[];
 }
 
-export function sectionsOf(areas: readonly Area[]): readonly Section[] {
+export function availableSections(areas: readonly Area[]): readonly Section[] {
   return SECTIONS.filter(({ id }) => areas.some(({ views }) => views?.[`/${id}`] !== undefined));
 }
 
@@ -71,7 +71,7 @@ export function Frame({ areas }: Props): View {
       </a>
       <TopBar areas={areas} isLost={lostAt !== null} />
       <nav class="rail" aria-label="Sections">
-        {sectionsOf(areas).map((one) => (
+        {availableSections(areas).map((one) => (
           <SectionLink areas={areas} section={one} isCurrent={one === section} />
         ))}
       </nav>
@@ -79,7 +79,7 @@ export function Frame({ areas }: Props): View {
         {lostAt !== null && (
           <div class="notice tone-busy row lost" role="alert">
             <span>
-              <b>Disconnected since {clock(lostAt)}.</b> The server has stopped or is unreachable, so this page may be out of
+              <b>Disconnected since {formatClockTime(lostAt)}.</b> The server has stopped or is unreachable, so this page may be out of
               date. Reconnecting…
             </span>
             <button type="button" class="button" onClick={reconnect}>
@@ -90,16 +90,16 @@ export function Frame({ areas }: Props): View {
         {areas.map(
           ({ Banner }) =>
             Banner && (
-              <Contained>
+              <ErrorBoundary>
                 <Banner />
-              </Contained>
+              </ErrorBoundary>
             ),
         )}
         <h1 class="hidden untitled">{section?.title ?? 'Console'}</h1>
         <div key={path} class={`view stack ${lostAt === null ? '' : 'stale'}`}>
-          <Contained>
+          <ErrorBoundary>
             <CurrentView areas={areas} path={path} />
-          </Contained>
+          </ErrorBoundary>
         </div>
         <Overlays />
       </main>
@@ -127,11 +127,11 @@ function CurrentView({ areas, path }: Props & { readonly path: string }): View {
 }
 
 /** An error boundary, so that a part that fails to render leaves the rest of the page, and its halt button, usable. */
-function Contained({ children }: { readonly children: Content }): Content {
+function ErrorBoundary({ children }: { readonly children: Content }): Content {
   const [error, reset] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, () => void];
   if (error === undefined) return children;
   return (
-    <Failure problem={{ ...problemOf(error), next: 'The console could not draw this part.' }}>
+    <Failure problem={{ ...toProblem(error), next: 'The console could not draw this part.' }}>
       <button type="button" class="button" onClick={reset}>
         Try again
       </button>
@@ -196,9 +196,9 @@ function TopBar({ areas, isLost }: Props & { readonly isLost: boolean }): View {
       {areas.map(
         ({ Toolbar }) =>
           Toolbar && (
-            <Contained>
+            <ErrorBoundary>
               <Toolbar />
-            </Contained>
+            </ErrorBoundary>
           ),
       )}
       {dialog === 'help' && (

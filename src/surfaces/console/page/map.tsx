@@ -3,17 +3,17 @@
  * agents. An SVG overlay makes each sector (a group of agents) selectable. `cells.ts` computes the bitmap.
  */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
-import { type Boot, type CellMap, cellMap, type SectorBox } from './cells.ts';
+import { type BootData, type CellMap, cellMap, type SectorBox } from './cells.ts';
 import type { View } from './figures.ts';
 import type { Mesh } from './data.ts';
 
-export function decode(text: string): Uint8Array {
+export function decodeCells(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
 }
 
 export function MeshMap(properties: {
   readonly moment: Mesh['moment'];
-  readonly boot: Boot;
+  readonly boot: BootData;
   readonly dark: boolean;
   readonly chosen: number | null;
   readonly choose: (sector: number) => void;
@@ -21,10 +21,10 @@ export function MeshMap(properties: {
   const { moment, boot, dark, chosen, choose } = properties;
   const { cells, clustersPerSector, agentsPerCluster, counts } = moment;
   const canvas = useRef<HTMLCanvasElement>(null);
-  const map = useMemo(() => cellMap(decode(cells), clustersPerSector, agentsPerCluster), [cells]);
+  const map = useMemo(() => cellMap(decodeCells(cells), clustersPerSector, agentsPerCluster), [cells]);
   useEffect(() => paint(canvas.current!, map, boot.palettes[dark ? 1 : 0]), [map, dark]);
   const { width, height, sectors } = map;
-  const said = wordsOf(counts, boot.states);
+  const summary = formatStateCounts(counts, boot.states);
   return (
     <div class="map">
       <canvas
@@ -33,13 +33,13 @@ export function MeshMap(properties: {
         width={width}
         height={height}
         role="img"
-        aria-label={`Map of the mesh: ${said}`}
+        aria-label={`Map of the mesh: ${summary}`}
       />
       <svg viewBox={`0 0 ${width} ${height}`}>
         {sectors.map((box, sector) => (
           <rect
             key={sector}
-            class={lookOf(box, sector === chosen)}
+            class={sectorClasses(box, sector === chosen)}
             x={box.left - 4}
             y={box.top - 4}
             width={box.width + 8}
@@ -47,11 +47,11 @@ export function MeshMap(properties: {
             rx="3"
             tabindex={sector === (chosen ?? 0) ? 0 : -1}
             role="button"
-            aria-label={`sector ${sector}: ${wordsOf(box.counts, boot.states)}`}
+            aria-label={`sector ${sector}: ${formatStateCounts(box.counts, boot.states)}`}
             onClick={() => choose(sector)}
-            onKeyDown={(event: KeyboardEvent) => step(event, sector, sectors.length, choose)}
+            onKeyDown={(event: KeyboardEvent) => moveSelection(event, sector, sectors.length, choose)}
           >
-            <title>{`sector ${sector}: ${wordsOf(box.counts, boot.states)}`}</title>
+            <title>{`sector ${sector}: ${formatStateCounts(box.counts, boot.states)}`}</title>
           </rect>
         ))}
       </svg>
@@ -62,17 +62,17 @@ export function MeshMap(properties: {
 /** The state number of an agent that is offline. */
 const LOST = 4;
 /** The number of sectors in one row of the map. */
-const ACROSS = 10;
+const SECTORS_PER_ROW = 10;
 
 /** The CSS classes of a sector. `look` highlights one in which more than 5% of the agents are offline. */
-function lookOf({ counts }: SectorBox, isChosen: boolean): string {
+function sectorClasses({ counts }: SectorBox, isChosen: boolean): string {
   const total = counts.reduce((sum, each) => sum + each, 0);
   return [isChosen ? 'chosen' : '', counts[LOST]! * 20 > total ? 'look' : ''].join(' ');
 }
 
 /** Moves the selection between sectors with the arrow keys. */
-function step(event: KeyboardEvent, sector: number, sectors: number, choose: (sector: number) => void): void {
-  const by = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -ACROSS, ArrowDown: ACROSS, Enter: 0, ' ': 0 }[event.key];
+function moveSelection(event: KeyboardEvent, sector: number, sectors: number, choose: (sector: number) => void): void {
+  const by = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -SECTORS_PER_ROW, ArrowDown: SECTORS_PER_ROW, Enter: 0, ' ': 0 }[event.key];
   if (by === undefined) return;
   event.preventDefault();
   const next = sector + by;
@@ -82,7 +82,7 @@ function step(event: KeyboardEvent, sector: number, sectors: number, choose: (se
   (all[next] as SVGElement).focus();
 }
 
-export function wordsOf(counts: readonly number[], states: readonly string[]): string {
+export function formatStateCounts(counts: readonly number[], states: readonly string[]): string {
   return counts.flatMap((count, state) => (count === 0 ? [] : [`${count} ${states[state]}`])).join(', ');
 }
 

@@ -44,7 +44,7 @@ export function usePaged<T, P extends Page<T> = Page<T>>(
   path: Endpoint<P> | null,
   { pace = 'once', param = 'page', limit }: { readonly pace?: Pace; readonly param?: string; readonly limit?: number } = {},
 ): Paged<P['items'][number], P> {
-  const prefix = `${hashOf(path ?? '')}.`;
+  const prefix = `${shortHash(path ?? '')}.`;
   const given = useQuery()[param] ?? '';
   const current = given.startsWith(prefix) ? given : '';
   const before = useRef(new Map<string, string>()).current;
@@ -63,7 +63,7 @@ export function usePaged<T, P extends Page<T> = Page<T>>(
   };
 }
 
-function hashOf(text: string): string {
+function shortHash(text: string): string {
   let hash = 0;
   for (let i = 0; i < text.length; i++) hash = (Math.imul(hash, 31) + text.charCodeAt(i)) >>> 0;
   return hash.toString(36);

@@ -13,7 +13,7 @@ export function useSession(): Session {
 }
 
 /** Why the user may not act in this role, or an empty string if they may. */
-export function useRefusal(role: Role): string {
+export function useMissingRoleReason(role: Role): string {
   const { roles } = useSession().person;
   return role === 'viewer' || roles.includes(role) ? '' : `This needs the ${role} role. You have: ${roles.join(', ')}.`;
 }

@@ -2,7 +2,7 @@
  * Keeps the data of one API path current for all components that show it. A source streams or polls, retries with backoff, and
  * pauses while the tab is hidden.
  */
-import { ApiError, eventsOf, type Problem, send, UNREACHABLE } from './api.ts';
+import { ApiError, readServerEvents, type Problem, send, UNREACHABLE } from './api.ts';
 import { Store } from './store.ts';
 
 /** A browser opens at most six connections to a server, for all tabs together. Live paths beyond this number are polled. */
@@ -32,7 +32,7 @@ let streams = 0;
 export class Source extends Store<Loaded<unknown>> {
   readonly #path: string;
   readonly #pace: Pace;
-  #users = 0;
+  #subscribers = 0;
   #failures = 0;
   #isStreaming = false;
   #stop = new AbortController();
@@ -51,9 +51,9 @@ export class Source extends Store<Loaded<unknown>> {
   /** Subscribes to the source, and returns a function that unsubscribes. The source loads for as long as it has subscribers. */
   use(): () => void {
     sources.set(`${this.#pace} ${this.#path}`, this);
-    if (this.#users++ === 0) this.reload();
+    if (this.#subscribers++ === 0) this.reload();
     return () => {
-      if (--this.#users > 0) return;
+      if (--this.#subscribers > 0) return;
       this.#stop.abort();
       sources.delete(`${this.#pace} ${this.#path}`);
       updateConnection();
@@ -73,7 +73,7 @@ export class Source extends Store<Loaded<unknown>> {
   reload(): void {
     this.#stop.abort();
     this.#stop = new AbortController();
-    if (this.#users > 0 && (this.#pace === 'once' || !document.hidden)) void this.#run(this.#stop.signal);
+    if (this.#subscribers > 0 && (this.#pace === 'once' || !document.hidden)) void this.#run(this.#stop.signal);
   }
 
   async #run(signal: AbortSignal): Promise<void> {
@@ -94,7 +94,7 @@ export class Source extends Store<Loaded<unknown>> {
     const done = new AbortController();
     const signal = AbortSignal.any([stop, done.signal]);
     let watchdog = 0;
-    const heard = (): void => {
+    const resetWatchdog = (): void => {
       clearTimeout(watchdog);
       if (this.#pace !== 'once') watchdog = setTimeout(() => done.abort(), SILENCE_MS);
     };
@@ -105,12 +105,12 @@ export class Source extends Store<Loaded<unknown>> {
       if (mayStream) streams -= 1;
     });
     try {
-      heard();
+      resetWatchdog();
       const response = await send(`/api/v1${this.#path}`, { signal, headers: mayStream ? { accept: 'text/event-stream' } : {} });
       if (response.headers.get('content-type')?.startsWith('text/event-stream') !== true)
         return this.#succeed(await response.json());
       this.#isStreaming = true;
-      for await (const { event, data } of eventsOf(response, heard))
+      for await (const { event, data } of readServerEvents(response, resetWatchdog))
         if (event === 'problem') this.#fail(data as Problem);
         else this.#succeed(data);
       throw new ApiError(UNREACHABLE); // a live stream ends only if the connection is lost

@@ -1,7 +1,7 @@
 /** Re-exports the components, hooks and helpers that the console's views use, so that a view needs only one import. */
 export { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 export { formatDuration } from '../../../core/kernel/duration.ts';
-export { ApiError, call, type Problem, problemOf } from './api.ts';
+export { ApiError, call, type Problem, toProblem } from './api.ts';
 export type { Area, ViewProps } from './area.ts';
 export { Action, type ActionProps, useAction } from './components/action.tsx';
 export { Dialog, toast } from './components/dialog.tsx';
@@ -15,9 +15,9 @@ export { Empty, Failure, Load } from './components/states.tsx';
 export { type Column, Pager, Table } from './components/table.tsx';
 export { type Bar, type Lane, Timeline } from './components/timeline.tsx';
 export { Clipped, Code, Json, Time } from './components/values.tsx';
-export { clock, type Content, formatDollars, percent, plural, type Tone, type View, visible, whole } from './figures.ts';
+export { formatClockTime, type Content, formatDollars, percent, plural, type Tone, type View, escapeInvisible, formatInteger } from './figures.ts';
 export { useShortcut } from './keyboard.ts';
 export { type Page, type Paged, type Resource, useData, useLive, usePaged } from './resources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';
-export { type Role, useRefusal, useSession } from './session.ts';
+export { type Role, useMissingRoleReason, useSession } from './session.ts';
 export { type Endpoint, endpoint, get, post, type Schema } from './routes.ts';

@@ -3,7 +3,7 @@
  * and whether passkeys are required.
  */
 import { dirname, resolve } from 'node:path';
-import { InvalidOptionError, messageOf } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage } from '../../../core/kernel/index.ts';
 import { hint } from '../../shared/nearest.ts';
 import { type Role, ROLES } from '../person.ts';
 import { readSetting, secureUrl } from './transport.ts';
@@ -44,67 +44,67 @@ type Fields = Readonly<Record<string, unknown>>;
 export async function readAccessFile(path: string, env: Env): Promise<AccessSettings> {
   const source = readSetting(path, '--access');
   const { parse } = await import('yaml');
-  const secretIn = (file: unknown, at: string): string => readSetting(resolve(dirname(path), text(file, at)), at).trim();
+  const readSecret = (file: unknown, at: string): string => readSetting(resolve(dirname(path), expectText(file, at)), at).trim();
   try {
     // Parse every scalar as text, because a subject is often a number of more than 20 digits.
     const document: unknown = parse(source, { schema: 'failsafe', prettyErrors: true });
-    const file = fields(document, 'the file', ['oidc', 'roles', 'tokens', 'require-passkey']);
+    const file = expectMapping(document, 'the file', ['oidc', 'roles', 'tokens', 'require-passkey']);
     if (file['oidc'] === undefined && file['roles'] !== undefined) throw new Error('roles needs oidc');
     return {
-      oidc: file['oidc'] === undefined ? null : oidcOf(file, env, secretIn),
-      tokens: tokensOf(file['tokens'] ?? {}, secretIn),
-      requirePasskey: choice(file['require-passkey'] ?? 'false', 'require-passkey', ['true', 'false']) === 'true',
+      oidc: file['oidc'] === undefined ? null : parseOidc(file, env, readSecret),
+      tokens: parseTokens(file['tokens'] ?? {}, readSecret),
+      requirePasskey: expectOneOf(file['require-passkey'] ?? 'false', 'require-passkey', ['true', 'false']) === 'true',
     };
   } catch (error) {
-    throw new InvalidOptionError(`${path}: ${messageOf(error).split(/:?\n/)[0]}`);
+    throw new InvalidOptionError(`${path}: ${errorMessage(error).split(/:?\n/)[0]}`);
   }
 }
 
-function oidcOf(file: Fields, env: Env, secretIn: (file: unknown, at: string) => string): OidcSettings {
+function parseOidc(file: Fields, env: Env, readSecret: (file: unknown, at: string) => string): OidcSettings {
   const keys = ['issuer', 'client-id', 'client-secret-file', 'client-auth', 'scopes', 'groups-claim', 'session-hours'];
-  const oidc = fields(file['oidc'], 'oidc', keys);
+  const oidc = expectMapping(file['oidc'], 'oidc', keys);
   const secretFile = oidc['client-secret-file'];
-  const clientSecret = secretFile === undefined ? (env[SECRET] ?? '') : secretIn(secretFile, 'oidc.client-secret-file');
+  const clientSecret = secretFile === undefined ? (env[SECRET] ?? '') : readSecret(secretFile, 'oidc.client-secret-file');
   if (clientSecret === '') throw new Error(`oidc needs a client secret, in ${SECRET} or in the file of oidc.client-secret-file`);
-  const hours = Number(text(oidc['session-hours'] ?? String(SESSION_HOURS_MAX), 'oidc.session-hours'));
+  const hours = Number(expectText(oidc['session-hours'] ?? String(SESSION_HOURS_MAX), 'oidc.session-hours'));
   if (!(hours > 0 && hours <= SESSION_HOURS_MAX))
     throw new Error(`oidc.session-hours must be above 0 and at most ${SESSION_HOURS_MAX}`);
-  const grants = Object.entries(fields(file['roles'] ?? {}, 'roles', ROLES)).map(([role, value]): Grant => {
-    const holders = fields(value, `roles.${role}`, ['groups', 'emails', 'subjects']);
-    const of = (key: string): string[] => texts(holders[key] ?? [], `roles.${role}.${key}`);
-    const emails = of('emails').map((email) => email.toLowerCase());
-    return { role: role as Role, groups: of('groups'), emails, subjects: of('subjects') };
+  const grants = Object.entries(expectMapping(file['roles'] ?? {}, 'roles', ROLES)).map(([role, value]): Grant => {
+    const holders = expectMapping(value, `roles.${role}`, ['groups', 'emails', 'subjects']);
+    const listAt = (key: string): string[] => expectTextList(holders[key] ?? [], `roles.${role}.${key}`);
+    const emails = listAt('emails').map((email) => email.toLowerCase());
+    return { role: role as Role, groups: listAt('groups'), emails, subjects: listAt('subjects') };
   });
   if (grants.every(({ groups, emails, subjects }) => groups.length + emails.length + subjects.length === 0))
     throw new Error('roles names no group, email or subject, so nobody could sign in');
   return {
-    issuer: secureUrl(text(oidc['issuer'], 'oidc.issuer'), 'oidc.issuer'),
-    clientId: text(oidc['client-id'], 'oidc.client-id'),
+    issuer: secureUrl(expectText(oidc['issuer'], 'oidc.issuer'), 'oidc.issuer'),
+    clientId: expectText(oidc['client-id'], 'oidc.client-id'),
     clientSecret,
-    clientAuth: choice(oidc['client-auth'] ?? 'post', 'oidc.client-auth', ['post', 'basic']),
-    scopes: [...new Set(['openid', ...texts(oidc['scopes'] ?? ['email'], 'oidc.scopes')])],
-    groupsClaim: text(oidc['groups-claim'] ?? 'groups', 'oidc.groups-claim'),
+    clientAuth: expectOneOf(oidc['client-auth'] ?? 'post', 'oidc.client-auth', ['post', 'basic']),
+    scopes: [...new Set(['openid', ...expectTextList(oidc['scopes'] ?? ['email'], 'oidc.scopes')])],
+    groupsClaim: expectText(oidc['groups-claim'] ?? 'groups', 'oidc.groups-claim'),
     sessionMs: Math.ceil(hours * 3_600_000),
     grants,
   };
 }
 
-function tokensOf(value: unknown, secretIn: (file: unknown, at: string) => string): AccessSettings['tokens'] {
-  return Object.entries(fields(value, 'tokens', null)).map(([name, entry]) => {
+function parseTokens(value: unknown, readSecret: (file: unknown, at: string) => string): AccessSettings['tokens'] {
+  return Object.entries(expectMapping(value, 'tokens', null)).map(([name, entry]) => {
     const at = `tokens.${name}`;
     if (!/^[\w.-]{1,64}$/.test(name) || name === 'api')
       throw new Error(`${at}: a name has up to 64 letters, digits, dots and dashes, and is not "api"`);
-    const given = fields(entry, at, ['file', 'roles']);
-    const roles = texts(given['roles'], `${at}.roles`).map((role) => choice(role, `${at}.roles`, ROLES));
+    const given = expectMapping(entry, at, ['file', 'roles']);
+    const roles = expectTextList(given['roles'], `${at}.roles`).map((role) => expectOneOf(role, `${at}.roles`, ROLES));
     if (roles.length === 0) throw new Error(`${at}.roles is empty`);
-    const token = secretIn(given['file'], `${at}.file`);
+    const token = readSecret(given['file'], `${at}.file`);
     if (!/^[!-~]{16,}$/.test(token))
       throw new Error(`the token in ${at}.file must have at least 16 ASCII characters and no spaces`);
     return { name, token, roles };
   });
 }
 
-function fields(value: unknown, at: string, keys: readonly string[] | null): Fields {
+function expectMapping(value: unknown, at: string, keys: readonly string[] | null): Fields {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) throw new Error(`${at} must be a mapping`);
   for (const key of Object.keys(value))
     if (keys?.includes(key) === false)
@@ -112,17 +112,17 @@ function fields(value: unknown, at: string, keys: readonly string[] | null): Fie
   return value as Fields;
 }
 
-function text(value: unknown, at: string): string {
+function expectText(value: unknown, at: string): string {
   if (typeof value === 'string' && value !== '') return value;
   throw new Error(`${at} ${value === undefined || value === '' ? 'is missing' : 'must be a single value'}`);
 }
 
-function texts(value: unknown, at: string): string[] {
-  if (Array.isArray(value)) return value.map((item, i) => text(item, `${at}[${i}]`));
+function expectTextList(value: unknown, at: string): string[] {
+  if (Array.isArray(value)) return value.map((item, i) => expectText(item, `${at}[${i}]`));
   throw new Error(`${at} must be a list, such as [a, b]`);
 }
 
-function choice<const T extends string>(value: unknown, at: string, choices: readonly T[]): T {
+function expectOneOf<const T extends string>(value: unknown, at: string, choices: readonly T[]): T {
   if (choices.includes(value as T)) return value as T;
   throw new Error(`${at} takes ${choices.join(' or ')}, not ${JSON.stringify(value)}`);
 }

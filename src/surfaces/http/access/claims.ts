@@ -5,7 +5,7 @@ import type { OidcSettings } from './access-file.ts';
 type Claims = Readonly<Record<string, unknown>>;
 
 /** `sources` are the ID token and the response of the UserInfo endpoint, which may each have part of the claims. */
-export function personOf(
+export function personFromClaims(
   subject: string,
   sources: readonly Claims[],
   { grants, groupsClaim }: Pick<OidcSettings, 'grants' | 'groupsClaim'>,
@@ -26,8 +26,8 @@ export function personOf(
  * The email address in lower case, if the provider has verified it. Microsoft Entra ID sends `xms_edov` in place of the standard
  * claim.
  */
-function verifiedEmail({ email, email_verified: standard, xms_edov: ofEntra }: Claims): string | null {
-  const verified = standard ?? (ofEntra === '1' || ofEntra);
+function verifiedEmail({ email, email_verified: standard, xms_edov: entraVerified }: Claims): string | null {
+  const verified = standard ?? (entraVerified === '1' || entraVerified);
   // Some providers send the flag as text. Colons are rejected, because such an address could pass for `token:NAME`.
   if ((verified !== true && verified !== 'true') || typeof email !== 'string' || !/^[^:]+@[^:]+$/.test(email)) return null;
   // ASCII only: Unicode's rules would turn the Kelvin sign into k.

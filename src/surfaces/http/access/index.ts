@@ -8,7 +8,7 @@ import { userInfo } from 'node:os';
 import type { Hono } from 'hono';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
-import { assetOf } from '../../console/index.ts';
+import { findAsset } from '../../console/index.ts';
 import { hasToken } from '../../shared/token.ts';
 import { ApiError } from '../errors.ts';
 import { hasRole, type Person, recordedName, type Role, ROLES } from '../person.ts';
@@ -59,45 +59,45 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
   if (plainRemote && publicUrl === null && !isLoopback(host))
     log(`other machines cannot use the console or the API in plain HTTP: ${NEEDS_TLS}`);
   const pageToken = settings.oidc === null ? newToken() : null;
-  const holders = holdersOf(settings, [pageToken, programToken(home, env)], publicUrl === null ? loginName() : 'token:api');
+  const holders = tokenHolders(settings, [pageToken, programToken(home, env)], publicUrl === null ? loginName() : 'token:api');
   const passkeys = settings.requirePasskey ? await openPasskeys(home, publicUrl, log) : null;
   const signIn = settings.oidc === null ? null : await openSignIn(settings.oidc, publicUrl!, log);
 
-  const personOf = (request: IncomingMessage): Person | null =>
+  const authenticate = (request: IncomingMessage): Person | null =>
     (request.headers.authorization === undefined
-      ? signIn?.sessionOf(request)?.person
+      ? signIn?.findSession(request)?.person
       : holders.find(({ token }) => hasToken(request.headers, token))?.person) ?? null;
 
   return {
     guard: {
       ...transport,
-      isAuthenticated: (request) => personOf(request) !== null,
+      isAuthenticated: (request) => authenticate(request) !== null,
       credentialOf: ({ url = '', headers }) => (url.startsWith(CALLBACK) ? url : headers.authorization),
     },
     install(app) {
       app.use(async (http, next) => {
         const { path } = http.req;
         if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return next();
-        if (plainRemote && (path === '/live' || path === '/act' || (await assetOf(path)) !== null)) return next();
+        if (plainRemote && (path === '/live' || path === '/act' || (await findAsset(path)) !== null)) return next();
         throw new ApiError(403, 'remote-access', 'this server does not answer other machines in plain HTTP', { next: NEEDS_TLS });
       });
       app.get('/auth/methods', (http) => http.json({ oidc: signIn !== null, passkeys: passkeys !== null }));
       signIn?.install(app);
       passkeys?.install(app, (http) => {
-        const person = personOf(http.env.incoming);
+        const person = authenticate(http.env.incoming);
         if (person === null) throw new ApiError(401, 'unauthenticated', 'the credentials are missing, invalid or expired');
-        return withRole(person, 'approver');
+        return requireRole(person, 'approver');
       });
     },
     async identify({ env: { incoming, outgoing } }) {
       // Register GET responses so that they end with the session. Other requests are left to finish, so that their callers learn
       // the outcome.
-      const open = incoming.method === 'GET' && !outgoing.closed ? signIn?.sessionOf(incoming)?.responses : undefined;
+      const open = incoming.method === 'GET' && !outgoing.closed ? signIn?.findSession(incoming)?.responses : undefined;
       if (open?.has(outgoing) === false) open.add(outgoing.once('close', () => open.delete(outgoing)));
-      return personOf(incoming);
+      return authenticate(incoming);
     },
     async authorize(person, role, http) {
-      withRole(person, role);
+      requireRole(person, role);
       if (role === 'approver' && http.req.method !== 'GET') await passkeys?.confirm(person, http);
     },
     url(origin) {
@@ -107,13 +107,13 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
   };
 }
 
-function withRole(person: Person, role: Role): Person {
+function requireRole(person: Person, role: Role): Person {
   if (hasRole(person, role)) return person;
   throw new ApiError(403, 'forbidden', `this request needs the role ${role}`);
 }
 
 /** All accepted tokens with their persons. `own` are the server's own tokens, which have all roles. */
-function holdersOf(
+function tokenHolders(
   { tokens }: AccessSettings,
   own: readonly (string | null)[],
   ownName: string,

@@ -6,7 +6,7 @@ import { hash, randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { StorageError } from '../../../core/kernel/index.ts';
-import { makeHome } from '../../../platform/index.ts';
+import { createStateDirectory } from '../../../platform/index.ts';
 
 export interface Passkey {
   readonly version: 1;
@@ -24,15 +24,15 @@ export function readPasskeys(home: string, person: string, site: string): Passke
   const directory = join(home, 'passkeys');
   const files = existsSync(directory) ? readdirSync(directory) : [];
   return files
-    .filter((file) => file.replace(/\.\w{16}\.json$/, '/') === `${stemOf(person)}/`)
+    .filter((file) => file.replace(/\.\w{16}\.json$/, '/') === `${fileNameStem(person)}/`)
     .map((file) => readPasskey(join(directory, file)))
     .filter((passkey) => passkey.person === person && passkey.site === site);
 }
 
 export function writePasskey(home: string, passkey: Passkey): string {
-  makeHome(home);
+  createStateDirectory(home);
   mkdirSync(join(home, 'passkeys'), { recursive: true, mode: 0o700 });
-  const path = join(home, 'passkeys', `${stemOf(passkey.person)}.${hash('sha256', passkey.id).slice(0, 16)}.json`);
+  const path = join(home, 'passkeys', `${fileNameStem(passkey.person)}.${hash('sha256', passkey.id).slice(0, 16)}.json`);
   const draft = `${path}.${randomUUID()}`;
   writeFileSync(draft, `${JSON.stringify(passkey, null, 2)}\n`, { mode: 0o600, flush: true });
   renameSync(draft, path);
@@ -49,6 +49,6 @@ function readPasskey(path: string): Passkey {
   throw new StorageError(`${path} is damaged or was written by a later version; delete it and register the passkey again`);
 }
 
-function stemOf(person: string): string {
+function fileNameStem(person: string): string {
   return person.replaceAll(/[^\w.@-]/g, '_');
 }

@@ -26,7 +26,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
   const site = publicUrl === null ? 'localhost' : new URL(publicUrl).hostname;
   const challenges = new Challenges();
   const codes = new Map<string, { readonly code: string; readonly until: number }>();
-  const passkeysOf = ({ name }: Person): Passkey[] => readPasskeys(home, name, site);
+  const registeredPasskeys = ({ name }: Person): Passkey[] => readPasskeys(home, name, site);
   const expected = (person: Person, purpose: string, http: Http) => ({
     expectedChallenge: (challenge: string) => challenges.redeem(person, purpose, challenge),
     expectedOrigin: publicUrl ?? `http://localhost${/:\d+$/.exec(http.req.header('host') ?? '')?.[0] ?? ''}`,
@@ -35,7 +35,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
   });
 
   function install(app: Hono<HttpEnv>, admit: (http: Http) => Person): void {
-    app.get('/auth/passkeys', (http) => http.json({ items: passkeysOf(admit(http)).map(({ createdAt }) => ({ createdAt })) }));
+    app.get('/auth/passkeys', (http) => http.json({ items: registeredPasskeys(admit(http)).map(({ createdAt }) => ({ createdAt })) }));
     // The code goes to the server's log, so a stolen session is not enough to register a passkey.
     app.post('/auth/passkeys/code', (http) => {
       const { name } = admit(http);
@@ -60,7 +60,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
         userName: person.name,
         challenge: challenges.issue(person, `${REGISTRATION} ${code}`),
         timeout: CHALLENGE_MS,
-        excludeCredentials: passkeysOf(person).map(({ id }) => ({ id })),
+        excludeCredentials: registeredPasskeys(person).map(({ id }) => ({ id })),
         authenticatorSelection: { residentKey: 'preferred', userVerification: 'required' },
       });
       return http.json(options);
@@ -72,7 +72,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       const result = await webauthn
         .verifyRegistrationResponse({ response, ...expected(person, purpose, http) })
         .catch(() => null);
-      if (result?.verified !== true || !codes.delete(person.name)) throw invalid();
+      if (result?.verified !== true || !codes.delete(person.name)) throw invalidPasskeyError();
       const { id, publicKey, counter } = result.registrationInfo.credential;
       const key = Buffer.from(publicKey).toString('base64url');
       const path = writePasskey(home, {
@@ -91,7 +91,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
 
   async function confirm(person: Person, http: Http): Promise<void> {
     const purpose = hash('sha256', JSON.stringify([http.req.method, http.env.incoming.url, await readBody(http)]));
-    const passkeys = passkeysOf(person);
+    const passkeys = registeredPasskeys(person);
     if (passkeys.length === 0) {
       const next = 'in the console, select your name and then "Register a passkey"';
       throw new ApiError(403, 'passkey-missing', `this request needs a passkey, and ${person.name} has none`, { next });
@@ -119,14 +119,14 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
     };
     const used = await verify().catch(() => null);
     // The passkey may have been revoked meanwhile, and writing its counter would bring it back.
-    if (used === null || !passkeysOf(person).some(({ id }) => id === used.id)) throw invalid();
+    if (used === null || !registeredPasskeys(person).some(({ id }) => id === used.id)) throw invalidPasskeyError();
     if (used.counter > 0) writePasskey(home, used);
   }
 
   return { install, confirm };
 }
 
-function invalid(): ApiError {
+function invalidPasskeyError(): ApiError {
   return new ApiError(403, 'passkey-invalid', "the passkey's answer is invalid, expired or for another request", {
     next: 'try again',
   });

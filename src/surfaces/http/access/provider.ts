@@ -4,7 +4,7 @@ import type { Configuration } from 'openid-client';
 import { ApiError } from '../errors.ts';
 import type { Person } from '../person.ts';
 import type { OidcSettings } from './access-file.ts';
-import { personOf } from './claims.ts';
+import { personFromClaims } from './claims.ts';
 import { loadPeer } from './peer.ts';
 
 const TIMEOUT_SECONDS = 10;
@@ -33,7 +33,7 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
       .catch((error: unknown) => {
         discovered = undefined;
         warn(
-          `OIDC discovery at ${issuer.href} failed: ${causeOf(error)}. Check oidc.issuer; nobody can sign in until it answers`,
+          `OIDC discovery at ${issuer.href} failed: ${formatCause(error)}. Check oidc.issuer; nobody can sign in until it answers`,
         );
         throw unavailable();
       }));
@@ -66,17 +66,17 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
         const claims = tokens.claims()!;
         const hasUserInfo = configuration.serverMetadata().userinfo_endpoint !== undefined;
         const info = hasUserInfo ? await client.fetchUserInfo(configuration, tokens.access_token, claims.sub) : {};
-        return personOf(claims.sub, [claims, info], settings);
+        return personFromClaims(claims.sub, [claims, info], settings);
       } catch (error) {
-        warn(`a sign-in at ${issuer.href} failed: ${causeOf(error)}`);
+        warn(`a sign-in at ${issuer.href} failed: ${formatCause(error)}`);
         const { error: code, code: kind, status } = error as Failure;
         if (error instanceof TypeError || kind === 'OAUTH_TIMEOUT' || kind === 'OAUTH_RESPONSE_IS_NOT_CONFORM')
           throw unavailable();
-        const said = /^\w{1,40}$/.test(code ?? '') ? ` (${code})` : '';
+        const codeSuffix = /^\w{1,40}$/.test(code ?? '') ? ` (${code})` : '';
         const detail =
           code === 'invalid_client' || status === 401
             ? "The identity provider rejects this server's credentials. Check oidc.client-id, the client secret and oidc.client-auth."
-            : `The identity provider did not confirm the sign-in${said}.`;
+            : `The identity provider did not confirm the sign-in${codeSuffix}.`;
         throw new ApiError(401, 'sign-in-failed', detail);
       }
     },
@@ -96,7 +96,7 @@ function unavailable(): ApiError {
 }
 
 /** The cause of a failure as one line for the log. It is sanitized, because part of it may come from the request's query. */
-function causeOf(failure: unknown): string {
+function formatCause(failure: unknown): string {
   const { message, error, cause } = failure as Failure;
   const facts = [message, error, cause?.message || cause?.code, cause?.status].filter(Boolean);
   return facts

@@ -24,21 +24,21 @@ export class Sessions {
     if (own.length >= PER_PERSON_MAX) this.#end(own[0]![0]);
     if (this.#sessions.size >= SESSIONS_MAX) this.#end(this.#sessions.keys().next().value!);
     const id = newToken();
-    const key = keyOf(id);
+    const key = hashSessionId(id);
     const timer = setTimeout(() => this.#end(key), lifetimeMs).unref();
     this.#sessions.set(key, { person: { ...person, expiresAt: Date.now() + lifetimeMs }, responses: new Set(), timer });
     return id;
   }
 
   find(id: string): Session | null {
-    const key = keyOf(id);
+    const key = hashSessionId(id);
     // Check the expiry here too, because timers do not run while the machine is suspended.
     if (Date.now() >= (this.#sessions.get(key)?.person.expiresAt ?? 0)) this.#end(key);
     return this.#sessions.get(key) ?? null;
   }
 
   end(id: string): void {
-    this.#end(keyOf(id));
+    this.#end(hashSessionId(id));
   }
 
   #end(key: string): void {
@@ -49,6 +49,6 @@ export class Sessions {
   }
 }
 
-function keyOf(id: string): string {
+function hashSessionId(id: string): string {
   return hash('sha256', id, 'base64');
 }

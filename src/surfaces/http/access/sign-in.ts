@@ -18,7 +18,7 @@ const ATTEMPT_MS = 600_000;
 
 export interface SignIn {
   install(app: Hono<HttpEnv>): void;
-  sessionOf(request: IncomingMessage): Session | null;
+  findSession(request: IncomingMessage): Session | null;
 }
 
 export async function openSignIn(settings: OidcSettings, origin: string, log: (line: string) => void): Promise<SignIn> {
@@ -26,8 +26,8 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
   const sessions = new Sessions();
   // CSRF protection: a browser also sends the cookie with requests from other ports and hosts of the site. So a request that
   // changes something may use it only if it comes from the console's origin.
-  const idOf = (request: IncomingMessage): string =>
-    request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin ? cookieOf(request, SESSION) : '';
+  const sessionId = (request: IncomingMessage): string =>
+    request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin ? readCookie(request, SESSION) : '';
 
   async function begin(http: Http): Promise<Response> {
     const attempt = newToken();
@@ -38,9 +38,9 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
 
   async function finish(http: Http): Promise<Response> {
     const { incoming } = http.env;
-    const person = await provider.finish(cookieOf(incoming, ATTEMPT), new URL(http.req.url).search);
+    const person = await provider.finish(readCookie(incoming, ATTEMPT), new URL(http.req.url).search);
     setCookie(http, ATTEMPT, '', 0);
-    sessions.end(idOf(incoming));
+    sessions.end(sessionId(incoming));
     if (person.roles.length === 0) {
       log(`${person.name} signed in, but has no role`);
       throw new ApiError(403, 'forbidden', `${person.name} has no role here. Ask the person who runs this server for one.`);
@@ -50,13 +50,13 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
   }
 
   return {
-    sessionOf: (request) => sessions.find(idOf(request)),
+    findSession: (request) => sessions.find(sessionId(request)),
     install(app) {
       app.get('/auth/login', (http) => begin(http).catch((error: unknown) => failurePage(http, error)));
       app.get(CALLBACK, (http) => finish(http).catch((error: unknown) => failurePage(http, error)));
       app.post('/auth/logout', (http) => {
         if (http.req.header('origin') !== origin) throw new ApiError(403, 'forbidden', `sign out from ${origin}`);
-        sessions.end(idOf(http.env.incoming));
+        sessions.end(sessionId(http.env.incoming));
         setCookie(http, SESSION, '', 0);
         return http.json({});
       });
@@ -64,7 +64,7 @@ export async function openSignIn(settings: OidcSettings, origin: string, log: (l
   };
 }
 
-function cookieOf({ headers }: IncomingMessage, name: string): string {
+function readCookie({ headers }: IncomingMessage, name: string): string {
   return new RegExp(`(?:^|; *)${name}=([\\w-]+)`).exec(headers.cookie ?? '')?.[1] ?? '';
 }
 

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { InvalidOptionError, messageOf } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
 
 export interface TransportOptions {
@@ -31,7 +31,7 @@ export function readTransport(options: TransportOptions, warn: (line: string) =>
     certificate = new X509Certificate(tls.cert);
     process.getBuiltinModule('node:tls').createSecureContext(tls);
   } catch (error) {
-    throw new InvalidOptionError(`${httpsCert} and ${httpsKey} are not a PEM certificate and its key: ${messageOf(error)}`);
+    throw new InvalidOptionError(`${httpsCert} and ${httpsKey} are not a PEM certificate and its key: ${errorMessage(error)}`);
   }
   // These are only warnings, because a proxy that encrypts again may accept the certificate, and a fleet must still start.
   const name = url.hostname.replaceAll(/[[\]]/g, '');

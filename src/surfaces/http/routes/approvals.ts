@@ -3,17 +3,17 @@
  * cluster.
  */
 import type { Static } from 'typebox';
-import { COMMENT_CHARS_MAX, type FlowApprovals, requestOf } from '../../../features/flow/approval-store.ts';
+import { COMMENT_CHARS_MAX, type FlowApprovals, toApprovalRequest } from '../../../features/flow/approval-store.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { blobOf } from '../../../core/protocol/stored-payload.ts';
+import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { decideApprovals, filterApprovals, type StoredApprovals } from '../../../operations/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { signed } from './halts-key.ts';
-import { Reading, Source, Unreadable } from './inbox-sources.ts';
+import { explainMissingKey } from './halts-key.ts';
+import { ReadResult, CachedSource, Unreadable } from './inbox-sources.ts';
 
 export const Approval = Type.Object(
   {
@@ -38,10 +38,10 @@ interface Waiting {
   readonly stored: StoredApprovals;
 }
 
-export const APPROVALS = new Source<Approval>('the approvals', 1000, async (context, reading) => {
+export const APPROVALS = new CachedSource<Approval>('the approvals', 1000, async (context, reading) => {
   const { items, unreadable } = await readWaiting(context, null);
   reading.unreadable.push(...unreadable);
-  for (const one of items) reading.items.push(approvalOf(one, false));
+  for (const one of items) reading.items.push(toApproval(one, false));
 });
 
 const params = Type.Object({ approval: Type.String({ description: 'The id, with or without `approval/`' }) });
@@ -81,7 +81,7 @@ export const APPROVAL_ROUTES: readonly Route[] = [
     role: 'viewer',
     params,
     response: Approval,
-    handle: async ({ context, params: { approval } }) => approvalOf(await findWaiting(context, approval, 404), true),
+    handle: async ({ context, params: { approval } }) => toApproval(await findWaiting(context, approval, 404), true),
   }),
   route({
     id: 'approveMessage',
@@ -111,8 +111,8 @@ export const APPROVAL_ROUTES: readonly Route[] = [
 ];
 
 /** Reads all waiting requests. In a cluster, the complete message data is loaded only for the request with the id `shown`. */
-async function readWaiting(context: ApiContext, shown: string | null): Promise<Reading<Waiting>> {
-  const reading = new Reading<Waiting>();
+async function readWaiting(context: ApiContext, shown: string | null): Promise<ReadResult<Waiting>> {
+  const reading = new ReadResult<Waiting>();
   await reading.addAll(context, async (deployment) => {
     const stored = filterApprovals(await deployment.approvals((id) => id === shown), () => true);
     reading.unreadable.push(...stored.unreadable);
@@ -121,39 +121,39 @@ async function readWaiting(context: ApiContext, shown: string | null): Promise<R
   return reading;
 }
 
-async function findWaiting(context: ApiContext, word: string, status: 404 | 409): Promise<Waiting> {
-  const id = word.startsWith('approval/') ? word : `approval/${word}`;
+async function findWaiting(context: ApiContext, idParam: string, status: 404 | 409): Promise<Waiting> {
+  const id = idParam.startsWith('approval/') ? idParam : `approval/${idParam}`;
   const reading = await readWaiting(context, id);
   const found = reading.items.find(({ record }) => record.id === id);
   if (found !== undefined) return found;
   throw reading.missing(status, 'not-waiting', `${id} is not waiting: it was already decided, or there is no such request`);
 }
 
-function approvalOf({ flow, record }: Waiting, isWhole: boolean): Approval {
+function toApproval({ flow, record }: Waiting, withAllData: boolean): Approval {
   const stored = record.message.data;
-  const { data, agents, requestedAt, ...request } = requestOf(flow.name, record, isWhole ? flow.load(stored) : stored);
+  const { data, agents, requestedAt, ...request } = toApprovalRequest(flow.name, record, withAllData ? flow.load(stored) : stored);
   return {
     ...request,
     agents: [...agents],
     requestedAt: iso(requestedAt),
-    ...(isWhole || blobOf(stored) === null ? { data } : {}),
+    ...(withAllData || referencedBlob(stored) === null ? { data } : {}),
   };
 }
 
 function decide(
   context: ApiContext,
-  word: string,
+  idParam: string,
   decision: 'approve' | 'reject',
   body: { readonly hash?: string; readonly comment?: string },
   person: string,
 ): Promise<Static<typeof Decided>> {
   return APPROVALS.change(context, async () => {
-    const { record, stored } = await findWaiting(context, word, 409);
+    const { record, stored } = await findWaiting(context, idParam, 409);
     if (record.hash !== (body.hash ?? record.hash))
       throw new ApiError(409, 'changed', `the message of ${record.id} does not have the given hash`);
     const one = filterApprovals(stored, (id) => id === record.id);
     const { id, by, applied } = (
-      await signed(decideApprovals(one, decision, { comment: body.comment ?? '', key: null, person }))
+      await explainMissingKey(decideApprovals(one, decision, { comment: body.comment ?? '', key: null, person }))
     )[0]!;
     return { id, decision, by, applied };
   });

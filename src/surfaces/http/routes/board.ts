@@ -12,7 +12,7 @@ import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { type AllTasks, readAllTasks } from './fleet-tasks-data.ts';
 import { Unreadable } from './inbox-sources.ts';
-import { deliveriesOf, type Digest, findRun, OF_RUN, readerOf } from './runs-data.ts';
+import { deliveryReader, type RunDigest, findRun, RUN_PARAMS, runReader } from './runs-data.ts';
 import { ColumnCounts, COLUMNS, orNull, Text, Ticket } from './runs-schemas.ts';
 
 type Column = (typeof COLUMNS)[number];
@@ -47,7 +47,7 @@ const Card = Type.Object(
 
 type Entry = Omit<Static<typeof Card>, 'since'> & {
   readonly at: number;
-  readonly of?: { readonly row: Digest['row']; readonly follows: string | undefined };
+  readonly of?: { readonly row: RunDigest['row']; readonly follows: string | undefined };
 };
 
 export const BOARD_ROUTES: readonly Route[] = [
@@ -63,7 +63,7 @@ export const BOARD_ROUTES: readonly Route[] = [
       column: Type.Optional(
         Type.Enum([...COLUMNS], { description: 'Pages through one column. Otherwise `limit` applies to each' }),
       ),
-      run: Type.Optional(OF_RUN.run),
+      run: Type.Optional(RUN_PARAMS.run),
       search: Type.Optional(Type.String({ description: 'Part of the id or title of a task, or of the id of a ticket' })),
     }),
     response: Type.Object(
@@ -79,7 +79,7 @@ export const BOARD_ROUTES: readonly Route[] = [
         ? readAllTasks(context)
         : readRun(context, query.run));
       const search = query.search?.toLowerCase() ?? '';
-      const matching = [...runs.flatMap(entriesOfRun), ...ofFleets.map(entryOfFleet)].filter(({ task, title, ticket }) =>
+      const matching = [...runs.flatMap(runEntries), ...ofFleets.map(fleetTaskEntry)].filter(({ task, title, ticket }) =>
         `${task ?? ''} ${title} ${ticket?.id ?? ''}`.toLowerCase().includes(search),
       );
       const columns = Object.groupBy(matching, ({ column }) => column);
@@ -104,40 +104,40 @@ export const BOARD_ROUTES: readonly Route[] = [
 ];
 
 export function countColumns(states: readonly string[]): Record<string, number> {
-  const columns = Object.groupBy(states, columnOf);
+  const columns = Object.groupBy(states, columnForState);
   return Object.fromEntries(COLUMNS.map((column) => [column, columns[column]?.length ?? 0]));
 }
 
 /** The state to show for a task. A task that was in progress when its run stopped gets the run's phase instead. */
-export function stateIn(phase: string, state: string): string {
-  return (phase === 'interrupted' || phase === 'stopped') && columnOf(state) === 'working' ? phase : state;
+export function displayedState(phase: string, state: string): string {
+  return (phase === 'interrupted' || phase === 'stopped') && columnForState(state) === 'working' ? phase : state;
 }
 
 async function readRun(context: ApiContext, run: string): Promise<AllTasks> {
   await findRun(context, run);
-  return { runs: await (await readerOf(context))!.digests([run]), ofFleets: [], unreadable: [] };
+  return { runs: await (await runReader(context))!.digests([run]), ofFleets: [], unreadable: [] };
 }
 
-function columnOf(state: string): Column {
+function columnForState(state: string): Column {
   return COLUMNS.find((column) => STATES[column]?.includes(state)) ?? 'working';
 }
 
-function entriesOfRun({ row, tasks }: Digest): Entry[] {
+function runEntries({ row, tasks }: RunDigest): Entry[] {
   return tasks.map(({ id, follows, ...task }) => {
-    const state = stateIn(row.phase, task.state);
+    const state = displayedState(row.phase, task.state);
     const links = { fleet: null, ticket: null, pullRequest: null, landedOn: null };
-    return { ...task, ...links, state, column: columnOf(state), run: row.run, task: id, of: { row, follows } };
+    return { ...task, ...links, state, column: columnForState(state), run: row.run, task: id, of: { row, follows } };
   });
 }
 
-function entryOfFleet({ fleet, agent, work, ticket }: FleetTask): Entry {
+function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
   const card = ticket?.card;
   const isNewer =
     work !== null &&
     (card === undefined || FROM_VERDICT.has(card.state) || (card.state === 'in-review' && work.state !== 'landed'));
   const [state, detail] = isNewer ? [work.state, work.message] : [card!.state, card!.summary];
   return {
-    column: columnOf(state),
+    column: columnForState(state),
     state,
     run: null,
     fleet,
@@ -156,7 +156,7 @@ function entryOfFleet({ fleet, agent, work, ticket }: FleetTask): Entry {
 async function withDeliveries(context: ApiContext, entries: readonly Entry[]): Promise<Static<typeof Card>[]> {
   const runs = new Map<string, Delivered>();
   for (const row of new Set(entries.flatMap(({ of }) => of?.row ?? [])))
-    runs.set(row.run, await (await deliveriesOf(context)).read(row));
+    runs.set(row.run, await (await deliveryReader(context)).read(row));
   return entries.map(({ at, of, ...card }) => {
     if (of === undefined) return { ...card, since: iso(at) };
     const delivered = runs.get(of.row.run)!;

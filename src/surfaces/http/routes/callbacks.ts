@@ -6,9 +6,9 @@ import type { IncomingMessage } from 'node:http';
 import { parseCallbackToken } from '../../../features/flow/callbacks.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { parsed } from '../../shared/calls.ts';
-import { ApiError, notFound, problemOf } from '../errors.ts';
-import { InFleet, methodsOf } from '../fleet-requests.ts';
+import { parseJsonOrNull } from '../../shared/calls.ts';
+import { ApiError, notFound, toProblemDetails } from '../errors.ts';
+import { FleetParams, fleetMessageMethods } from '../fleet-requests.ts';
 import { type Http, mediaType, parseJson, readBody } from '../request.ts';
 import { type Route, route } from '../route.ts';
 
@@ -26,13 +26,13 @@ export const CALLBACK_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/callbacks/:token',
     summary: "Answer a handler's ctx.callback, once. The token in the path is the only credential",
     role: 'anyone',
-    params: Type.Object({ ...InFleet.properties, token: Type.String() }),
+    params: Type.Object({ ...FleetParams.properties, token: Type.String() }),
     consumes: ['application/json', '*/*'],
     response: Type.Object({ received: Type.Literal(true) }),
     async handle({ context, params: { fleet, token }, signal, http }) {
       if (parseCallbackToken(token) === null) throw notFound(UNKNOWN);
       const data = await readData(http);
-      const deliver = async (): Promise<boolean> => methodsOf(await context.fleet(fleet), signal).callback(token, data);
+      const deliver = async (): Promise<boolean> => fleetMessageMethods(await context.fleet(fleet), signal).callback(token, data);
       if (await deliver().catch(withoutDetails)) return { received: true } as const;
       throw notFound(UNKNOWN);
     },
@@ -46,13 +46,13 @@ export const CALLBACK_ROUTES: readonly Route[] = [
 async function readData(http: Http): Promise<unknown> {
   const text = await readBody(http, BODY_BYTES_MAX);
   if (text === '') return {};
-  const isJson = /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parsed(text) !== null);
+  const isJson = /[/+]json$/.test(mediaType(http.req.header('content-type'))) || (/^\s*[[{]/.test(text) && parseJsonOrNull(text) !== null);
   return isJson ? parseJson(text) : text;
 }
 
 /** Hides the details of an error, because those of a fleet that is unknown or down name directories and hosts. */
 function withoutDetails(error: unknown): false {
   if (!(error instanceof SkeinError) || ['unavailable', 'invalid-data', 'payload-too-large'].includes(error.code)) throw error;
-  if (problemOf(error, () => {}).status === 404) return false;
+  if (toProblemDetails(error, () => {}).status === 404) return false;
   throw new ApiError(503, 'unavailable', `the fleet cannot take the callback at present (${error.code}): send it again later`);
 }

@@ -8,14 +8,14 @@ import type { Json } from '../../../core/kernel/index.ts';
 import { type FoundLetter, type LetterStore, planRetry } from '../../../operations/index.ts';
 import { ProblemError } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { parsed } from '../../shared/calls.ts';
+import { parseJsonOrNull } from '../../shared/calls.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Thrown } from './fleets-schemas.ts';
-import { Reading, Source, Unreadable } from './inbox-sources.ts';
+import { ReadResult, CachedSource, Unreadable } from './inbox-sources.ts';
 
 const Text = Type.String();
 const Host = Type.String({ description: 'A ledger name such as `host/flow/support`, or the number of a run' });
@@ -49,7 +49,7 @@ const Start = Type.Object({
   from: Type.Optional(Type.String({ minLength: 1, maxLength: 200, description: 'Repeat this step and those after it' })),
 });
 
-const WholeLetter = Type.Object({
+const LetterDetail = Type.Object({
   ...LetterSummary.properties,
   history: Type.Array(Type.Object({ at: Text, reason: Text, detail: Text }), { description: 'The last 16 attempts' }),
   error: Type.Optional(Thrown),
@@ -59,7 +59,7 @@ const WholeLetter = Type.Object({
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
 
-export const DEAD_LETTERS = new Source<LetterSummary>('the dead letters', 1000, async (context, reading) => {
+export const DEAD_LETTERS = new CachedSource<LetterSummary>('the dead letters', 1000, async (context, reading) => {
   const { items, unreadable } = await readLetters(context, null);
   reading.unreadable.push(...unreadable);
   for (const one of items) reading.items.push(one);
@@ -92,15 +92,15 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     role: 'viewer',
     params,
     query: Start,
-    response: WholeLetter,
+    response: LetterDetail,
     async handle({ context, query, params: { host, key } }) {
       const { store, letter } = await findLetter(context, host, key);
-      const { data } = messageOf(letter);
+      const { data } = parseMessage(letter);
       const history = letter.history.map(({ at, reason, detail }) => ({ at: iso(at), reason, detail }));
-      const retry = await planOf({ store, letter }, startOf(query));
+      const retry = await planRetryOrReject({ store, letter }, retryStart(query));
       const about = { ...(letter.error && { error: letter.error }), ...(retry && { retry }) };
       return {
-        ...summaryOf(store, letter),
+        ...summarizeLetter(store, letter),
         history,
         ...about,
         ...(data === undefined ? {} : { data: await store.load(data) }),
@@ -133,41 +133,41 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
     handle: ({ context, person, query, params: { host, key } }) =>
       DEAD_LETTERS.change(context, async () => {
         const { store, letter } = await findLetter(context, host, key);
-        const from = action === 'retry' ? startOf(query) : undefined;
-        if (from !== undefined) await planOf({ store, letter }, from);
+        const from = action === 'retry' ? retryStart(query) : undefined;
+        if (from !== undefined) await planRetryOrReject({ store, letter }, from);
         return { host, key, done: unwrap(await store.settle(key, action, { person: person.name, from })) };
       }),
   });
 }
 
 /** The step to retry from: an empty string for the top, or undefined for the failed step. */
-function startOf({ restart, from }: Static<typeof Start>): string | undefined {
+function retryStart({ restart, from }: Static<typeof Start>): string | undefined {
   if (restart === true && from !== undefined) throw new ApiError(422, 'invalid-request', 'pass either restart or from');
   return restart === true ? '' : from;
 }
 
-function planOf(found: FoundLetter, from: string | undefined): ReturnType<typeof planRetry> {
+function planRetryOrReject(found: FoundLetter, from: string | undefined): ReturnType<typeof planRetry> {
   return planRetry(found, from).catch((error: unknown) => {
     throw error instanceof ProblemError ? new ApiError(422, 'invalid-request', error.message) : error;
   });
 }
 
-function messageOf({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
-  return parsed(bytes ?? '') ?? {};
+function parseMessage({ bytes }: own.DeadLetter): { readonly correlation?: string; readonly data?: Json } {
+  return parseJsonOrNull(bytes ?? '') ?? {};
 }
 
-function summaryOf({ host, fleet }: LetterStore, letter: own.DeadLetter): LetterSummary {
+function summarizeLetter({ host, fleet }: LetterStore, letter: own.DeadLetter): LetterSummary {
   const { key, type, source, audience, reason, detail, triesTotal: attempts } = letter;
-  const more = { correlation: messageOf(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
+  const more = { correlation: parseMessage(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
   return { host, key, fleet, type, source, audience, reason, detail, attempts, resumes: own.resumes(letter), ...more };
 }
 
 async function readLetters(
   context: ApiContext,
   only: string | null,
-): Promise<Pick<Reading<LetterSummary>, 'items' | 'unreadable'>> {
+): Promise<Pick<ReadResult<LetterSummary>, 'items' | 'unreadable'>> {
   const { items, unreadable } = await readStores(context, only);
-  return { items: items.flatMap((store) => store.letters.map((letter) => summaryOf(store, letter))), unreadable };
+  return { items: items.flatMap((store) => store.letters.map((letter) => summarizeLetter(store, letter))), unreadable };
 }
 
 async function findLetter(context: ApiContext, host: string, key: string): Promise<FoundLetter> {
@@ -178,8 +178,8 @@ async function findLetter(context: ApiContext, host: string, key: string): Promi
   throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
 }
 
-export async function readStores(context: ApiContext, only: string | null): Promise<Reading<LetterStore>> {
-  const reading = new Reading<LetterStore>();
+export async function readStores(context: ApiContext, only: string | null): Promise<ReadResult<LetterStore>> {
+  const reading = new ReadResult<LetterStore>();
   await reading.addAll(context, async (deployment) => {
     const { hosts, unreadable } = await deployment.deadLetters({ host: only, isWord: false });
     reading.unreadable.push(...unreadable);

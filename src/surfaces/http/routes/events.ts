@@ -1,8 +1,8 @@
 /** The route that accepts CloudEvents as the inputs of a fleet. */
 import { Type } from '../../../core/protocol/index.ts';
 import { BATCH, readCloudEvents, STRUCTURED } from '../cloud-events.ts';
-import { ApiError, problemOf } from '../errors.ts';
-import { InFleet, sendMessage, TRACE } from '../fleet-requests.ts';
+import { ApiError, toProblemDetails } from '../errors.ts';
+import { FleetParams, sendMessage, TRACE } from '../fleet-requests.ts';
 import { mediaType } from '../request.ts';
 import { type Route, route } from '../route.ts';
 
@@ -13,7 +13,7 @@ export const EVENT_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/events',
     summary: 'Send CloudEvents in binary, structured or batch mode',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     headers: Type.Object(TRACE),
     consumes: ['application/json', 'text/plain', STRUCTURED, BATCH],
     statuses: [202],
@@ -29,7 +29,7 @@ export const EVENT_ROUTES: readonly Route[] = [
           // Send them one at a time, which keeps their order.
           ids.push((await sendMessage(fleet, { contract: type, data, key, person: person.name, ...trace }, signal)).id);
         } catch (error) {
-          const { status, detail } = problemOf(error, () => {});
+          const { status, detail } = toProblemDetails(error, () => {});
           if (status >= 500 || mediaType(http.req.header('content-type')) !== BATCH) throw error;
           details.push(`/${i} ${detail}`);
         }

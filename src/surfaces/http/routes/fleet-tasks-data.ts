@@ -7,27 +7,27 @@ import { storeVersion } from '../../../features/run/reputation/archive.ts';
 import { FLOW_HOST, type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
 import type { ApiContext } from '../context.ts';
-import { Source } from './inbox-sources.ts';
-import { allDigests, type Digest, readerOf } from './runs-data.ts';
+import { CachedSource } from './inbox-sources.ts';
+import { allDigests, type RunDigest, runReader } from './runs-data.ts';
 import type { FleetTaskName } from './runs-schemas.ts';
 
-export const FLEET_TASKS = new Source<FleetTask>('the tasks of coding agents', 1000, async (context, reading) => {
+export const FLEET_TASKS = new CachedSource<FleetTask>('the tasks of coding agents', 1000, async (context, reading) => {
   const { deployments, home } = context;
   const embedded = listHosts(home).hosts.flatMap(({ realm, label }) => (realm === 'flow' ? label.slice(FLOW_HOST.length) : []));
   const clustered = await deployments.clusterFleets().catch((error: unknown) => (reading.fail('the cluster', error), []));
   for (const name of new Set([...embedded, ...clustered]))
     await reading.add(clustered.some((one) => one === name) ? 'the cluster' : `the fleet ${name}`, async () => {
-      const stored = await (await deployments.of(name)).fleet(name);
-      return stored === null ? [] : (await taskReaderOf(context, name)).list(name, stored);
+      const stored = await (await deployments.forFleet(name)).fleet(name);
+      return stored === null ? [] : (await fleetTaskReader(context, name)).list(name, stored);
     });
 });
 
-export function taskReaderOf(context: ApiContext, fleet: string): Promise<FleetTaskReader> {
+export function fleetTaskReader(context: ApiContext, fleet: string): Promise<FleetTaskReader> {
   return context.shared(`tasks of ${fleet}`, () => new FleetTaskReader());
 }
 
 export interface AllTasks {
-  readonly runs: readonly Digest[];
+  readonly runs: readonly RunDigest[];
   readonly ofFleets: readonly FleetTask[];
   readonly unreadable: readonly string[];
 }
@@ -40,11 +40,11 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   const [runs, { items, unreadable }, reader] = await Promise.all([
     allDigests(context),
     FLEET_TASKS.read(context),
-    readerOf(context),
+    runReader(context),
   ]);
-  const here = new Map(runs.map(({ runId, row }) => [runId, row.run]));
+  const localRuns = new Map(runs.map(({ runId, row }) => [runId, row.run]));
   const ofFleets = items.filter(({ work }) => {
-    const run = here.get(work?.runId ?? '');
+    const run = localRuns.get(work?.runId ?? '');
     return run === undefined || work!.version === null || work!.version === storeVersion(reader!.places.store(run));
   });
   const covered = new Set(ofFleets.map(({ work }) => work?.runId ?? ''));
@@ -57,8 +57,8 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
 }
 
 /** The fleet task that a run carries out, or null if it belongs to no fleet that this server covers. */
-export async function ownerOfRun(context: ApiContext, run: string): Promise<Static<typeof FleetTaskName> | null> {
-  const runId = (await (await readerOf(context))?.digests([run]))?.[0]?.runId;
+export async function findOwningFleetTask(context: ApiContext, run: string): Promise<Static<typeof FleetTaskName> | null> {
+  const runId = (await (await runReader(context))?.digests([run]))?.[0]?.runId;
   const owner =
     runId === undefined ? undefined : (await FLEET_TASKS.read(context)).items.find(({ work }) => work?.runId === runId);
   return owner === undefined ? null : { fleet: owner.fleet, agent: owner.agent, task: owner.work!.task };

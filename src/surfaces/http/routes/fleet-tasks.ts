@@ -4,12 +4,12 @@
  */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
-import { continuation, type FoundTask, requireFleet } from '../../../operations/index.ts';
+import { buildContinuationMessage, type FoundTask, requireFleet } from '../../../operations/index.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { sendMessage } from '../fleet-requests.ts';
 import { type Route, route } from '../route.ts';
-import { taskReaderOf } from './fleet-tasks-data.ts';
+import { fleetTaskReader } from './fleet-tasks-data.ts';
 import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
 import { formatReply, Reply } from './review-replies.ts';
 import { allDigests } from './runs-data.ts';
@@ -17,8 +17,8 @@ import { Count, FleetTaskName, orNull, Reasons, Text, Ticket } from './runs-sche
 
 const PATH = '/fleets/:fleet/coding-agents/:agent/tasks/:task';
 const Commit = Type.String({ pattern: '^[0-9a-f]{40,64}$' });
-const OfTask = Type.Object(FleetTaskName.properties);
-const OfChange = Type.Object({ ...OfTask.properties, change: Commit });
+const TaskParams = Type.Object(FleetTaskName.properties);
+const ChangeParams = Type.Object({ ...TaskParams.properties, change: Commit });
 const Sent = Type.Object(
   { id: Type.String({ description: 'The message that continues the task' }) },
   { title: 'TaskContinuation' },
@@ -51,7 +51,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     path: PATH,
     summary: "Get a task of a fleet's coding agent, with its conversation",
     role: 'viewer',
-    params: OfTask,
+    params: TaskParams,
     response: FleetTask,
     live: 1000,
     async handle({ context, params }) {
@@ -82,7 +82,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     path: `${PATH}/changes/:change/files`,
     summary: "List the files of the task's latest change",
     role: 'viewer',
-    params: OfChange,
+    params: ChangeParams,
     query: FilesQuery,
     response: Files,
     async handle({ context, params, query }) {
@@ -96,7 +96,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     path: `${PATH}/changes/:change/diff`,
     summary: 'Get the side-by-side diff of one file of that change',
     role: 'viewer',
-    params: OfChange,
+    params: ChangeParams,
     query: Type.Object(DIFF_QUERY),
     response: Diff,
     async handle({ context, params, query }) {
@@ -111,12 +111,12 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     path: `${PATH}/reply`,
     summary: "Send a message and line comments to the task's agent, under the fleet's budget, policy and halts",
     role: 'operator',
-    params: OfTask,
+    params: TaskParams,
     body: Reply,
     response: Sent,
     statuses: [202],
     async handle({ context, person, params, body, signal }) {
-      const message = continuation(await findFleetTask(context, params), { reply: { text: formatReply(body), by: person.name } });
+      const message = buildContinuationMessage(await findFleetTask(context, params), { reply: { text: formatReply(body), by: person.name } });
       const key = body.id === undefined ? undefined : `reply ${params.task} ${body.id}`;
       return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name, key }, signal)).id };
     },
@@ -127,7 +127,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     path: `${PATH}/approve`,
     summary: "Approve the task's held change. Fails if it holds another",
     role: 'approver',
-    params: OfTask,
+    params: TaskParams,
     body: Type.Object({ change: Commit }, { additionalProperties: false }),
     response: Sent,
     statuses: [202],
@@ -135,18 +135,18 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
       const found = await findFleetTask(context, params);
       if (found.stored.verdict?.heldChange !== change)
         throw new ApiError(409, 'changed', `task ${params.task} does not hold the change ${change.slice(0, 12)}`);
-      const message = continuation(found, { approve: { change, by: person.name } });
+      const message = buildContinuationMessage(found, { approve: { change, by: person.name } });
       return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name }, signal)).id };
     },
   }),
 ];
 
-async function findFleetTask(context: ApiContext, { fleet, agent, task }: Static<typeof OfTask>): Promise<FoundTask> {
-  const stored = await requireFleet(await context.deployments.of(fleet), fleet);
-  return (await taskReaderOf(context, fleet)).find(fleet, stored, agent, task);
+async function findFleetTask(context: ApiContext, { fleet, agent, task }: Static<typeof TaskParams>): Promise<FoundTask> {
+  const stored = await requireFleet(await context.deployments.forFleet(fleet), fleet);
+  return (await fleetTaskReader(context, fleet)).find(fleet, stored, agent, task);
 }
 
-async function findChange(context: ApiContext, params: Static<typeof OfChange>) {
+async function findChange(context: ApiContext, params: Static<typeof ChangeParams>) {
   const { change } = (await findFleetTask(context, params)).stored;
   const short = params.change.slice(0, 12);
   if (change?.commit !== params.change) throw notFound(`${short} is not the latest change of task ${params.task}`);

@@ -10,7 +10,7 @@ import { type Route, route } from '../route.ts';
 import { Conversation, MessageTimeline, Value } from './fleets-schemas.ts';
 
 const EventId = Type.String({ description: 'The id of the event' });
-const OfMessage = Type.Object({
+const MessageParams = Type.Object({
   fleet: Type.String(),
   id: Type.String({ description: 'A message id, a chosen id, a correlation id or an idempotency key' }),
 });
@@ -23,11 +23,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     summary: 'Read the timeline of the input that a message belongs to',
     role: 'viewer',
     live: 1000,
-    params: OfMessage,
+    params: MessageParams,
     query: Type.Object(PAGE),
     response: MessageTimeline,
     async handle({ context, params, query }) {
-      const deployment = await context.deployments.of(params.fleet);
+      const deployment = await context.deployments.forFleet(params.fleet);
       const { history: whole, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
       const { events, open: _, ...history } = whole;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
@@ -57,11 +57,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     summary: 'Read a model call of a timeline as a conversation, also while its answer streams',
     role: 'viewer',
     live: 500,
-    params: OfMessage,
+    params: MessageParams,
     query: Type.Object({ event: EventId }),
     response: Conversation,
     handle: async ({ context, params, query }) =>
-      readModelCall(await context.deployments.of(params.fleet), params.fleet, params.id, query.event),
+      readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event),
   }),
   route({
     id: 'getTimelineValue',
@@ -69,11 +69,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id/value',
     summary: 'Read the whole value of one event of a timeline',
     role: 'viewer',
-    params: OfMessage,
+    params: MessageParams,
     query: Type.Object({ event: EventId, field: Type.Optional(Type.Enum(['value', 'input'], { default: 'value' })) }),
     response: Value,
     async handle({ context, params, query }) {
-      const { history, encrypted } = await readTimeline(await context.deployments.of(params.fleet), params.fleet, params.id);
+      const { history, encrypted } = await readTimeline(await context.deployments.forFleet(params.fleet), params.fleet, params.id);
       const value = history.events.find(({ id }) => id === query.event)?.[query.field ?? 'value'];
       if (value == null) throw notFound(`message ${params.id} has no event "${query.event}" with a value`);
       return loadValue(value, encrypted);

@@ -1,6 +1,6 @@
 /** The routes that describe the fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
-import { messageOf, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -27,7 +27,7 @@ export const FLEET_ROUTES: readonly Route[] = [
       // A fleet that cannot be read becomes a note, so that it does not hide the others.
       const note = (error: unknown): never[] => {
         if (!(error instanceof SkeinError)) throw error;
-        notes.push(hideLogins(messageOf(error)));
+        notes.push(hideLogins(errorMessage(error)));
         return [];
       };
       const embedded = hosts.flatMap(({ realm, label }) => (realm === 'flow' ? [label.slice('host/flow/'.length)] : []));
@@ -36,8 +36,8 @@ export const FLEET_ROUTES: readonly Route[] = [
         query,
         (name) => [name],
       );
-      const rowsOf = async (name: string) => {
-        const found = await (await context.deployments.of(name)).fleet(name);
+      const readRows = async (name: string) => {
+        const found = await (await context.deployments.forFleet(name)).fleet(name);
         if (found === null) return [];
         const {
           agents: _a,
@@ -48,11 +48,11 @@ export const FLEET_ROUTES: readonly Route[] = [
           readAt: _r,
           notes: own,
           ...row
-        } = await describe(found);
+        } = await describeFleet(found);
         notes.push(...own);
         return [row];
       };
-      return { items: (await Promise.all(items.map((name) => rowsOf(name).catch(note)))).flat(), next, notes };
+      return { items: (await Promise.all(items.map((name) => readRows(name).catch(note)))).flat(), next, notes };
     },
   }),
   route({
@@ -64,7 +64,7 @@ export const FLEET_ROUTES: readonly Route[] = [
     live: 1000,
     params: Type.Object({ fleet: Type.String() }),
     response: FleetDetail,
-    handle: async ({ context, params }) => describe(await requireFleet(await context.deployments.of(params.fleet), params.fleet)),
+    handle: async ({ context, params }) => describeFleet(await requireFleet(await context.deployments.forFleet(params.fleet), params.fleet)),
   }),
   route({
     id: 'getFleetSeries',
@@ -80,7 +80,7 @@ export const FLEET_ROUTES: readonly Route[] = [
     }),
     response: FleetSeries,
     handle: async ({ context, params, query: { range = '1h', agent } }) =>
-      readFleetSeries(await context.deployments.of(params.fleet), params.fleet, range, agent),
+      readFleetSeries(await context.deployments.forFleet(params.fleet), params.fleet, range, agent),
   }),
   route({
     id: 'listShards',
@@ -103,17 +103,17 @@ export const FLEET_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function describe(fleet: StoredFleet) {
+async function describeFleet(fleet: StoredFleet) {
   const [{ source, outline }, { kind, state, status, cluster }] = [fleet, await fleet.overview()];
   const agents = status.agents.map((agent) => {
     const { name, failed, p50, p95, slo, budget, release } = agent;
     const { inputs = [], outputs = [] } = outline.agents.find((one) => one.name === name) ?? {};
-    const canary = release && canaryOf(release);
+    const canary = release && describeCanary(release);
     return {
       name,
       inputs,
       outputs,
-      ...countsOf([agent]),
+      ...sumCounts([agent]),
       failedAttempts: failed,
       p50Ms: p50,
       p95Ms: p95,
@@ -133,7 +133,7 @@ async function describe(fleet: StoredFleet) {
     name: outline.name,
     kind,
     state,
-    ...countsOf(status.agents),
+    ...sumCounts(status.agents),
     budget: status.budget,
     readAt: Date.now(),
     inputs: outline.inputs ?? [],
@@ -145,7 +145,7 @@ async function describe(fleet: StoredFleet) {
   };
 }
 
-function countsOf(agents: readonly AgentStatus[]): Counts {
+function sumCounts(agents: readonly AgentStatus[]): Counts {
   const sum = (field: 'waiting' | 'running' | 'suspended' | 'awaitingApproval' | 'done' | 'given_up'): number =>
     agents.reduce((total, agent) => total + agent[field], 0);
   return {
@@ -158,7 +158,7 @@ function countsOf(agents: readonly AgentStatus[]): Counts {
   };
 }
 
-function canaryOf({
+function describeCanary({
   edition,
   state,
   share,

@@ -6,7 +6,7 @@ import { ProblemError } from '../../../platform/index.ts';
 import { ApiError } from '../errors.ts';
 
 /** Awaits an operation that signs, and turns its demand for another key into a 403 that points to the command line. */
-export function signed<T>(operation: Promise<T>): Promise<T> {
+export function explainMissingKey<T>(operation: Promise<T>): Promise<T> {
   return operation.catch((error: unknown) => {
     if (!(error instanceof ProblemError && error.problem.next.endsWith('--key FILE'))) throw error;
     const detail = "this needs an operator's own key, which the server does not have: use the command line";

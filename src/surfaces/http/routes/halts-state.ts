@@ -6,8 +6,8 @@ import type { Static } from 'typebox';
 import { activeHalts } from '../../../operations/index.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { HALT_MODES, haltEpoch, Type } from '../../../core/protocol/index.ts';
-import { endOf, iso } from '../../shared/summary.ts';
-import { Source, Texts } from './inbox-sources.ts';
+import { liftCommand, iso } from '../../shared/summary.ts';
+import { CachedSource, Texts } from './inbox-sources.ts';
 
 /** Most severe first. */
 export const LEVELS = ['KILLED', 'HALTED', 'REDUCING', 'FROZEN'] as const;
@@ -29,14 +29,14 @@ export const Halt = Type.Object(
 );
 export type Halt = Static<typeof Halt>;
 
-export const HALTS = new Source<Halt>('the halts', 1000, async ({ deployments }, reading) => {
+export const HALTS = new CachedSource<Halt>('the halts', 1000, async ({ deployments }, reading) => {
   for (const { halt, deployment } of await activeHalts(deployments, reading.fail))
-    reading.items.push(haltOf(halt, deployment.kind === 'postgres'));
+    reading.items.push(toHalt(halt, deployment.kind === 'postgres'));
 });
 
-function haltOf(row: HaltRow, cluster: boolean): Halt {
+function toHalt(row: HaltRow, cluster: boolean): Halt {
   const { id, scope, level, by, reason, at, confirmed, there } = row;
   const resumable = haltEpoch(id) !== null && HALT_MODES[level].liftedBy !== null && there === undefined;
   const since = at === 0 || id === 'no-lease' ? null : iso(at);
-  return { id, cluster, scope, level, by, reason, at: since, confirmed: [...confirmed], resumable, next: endOf(row) };
+  return { id, cluster, scope, level, by, reason, at: since, confirmed: [...confirmed], resumable, next: liftCommand(row) };
 }

@@ -19,9 +19,9 @@ import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { signed } from './halts-key.ts';
+import { explainMissingKey } from './halts-key.ts';
 import { Halt, HALTS, LEVELS } from './halts-state.ts';
-import { Reading, Texts, Unreadable } from './inbox-sources.ts';
+import { ReadResult, Texts, Unreadable } from './inbox-sources.ts';
 
 const Text = Type.String();
 const Scope = Type.Optional(
@@ -118,7 +118,7 @@ export const HALT_ROUTES: readonly Route[] = [
         by,
         everybody,
         answers,
-        warnings: warningsOf(report),
+        warnings: haltWarnings(report),
       };
     },
   }),
@@ -160,7 +160,7 @@ function checkedScope(scope = 'global'): string {
   );
 }
 
-function warningsOf({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: OrderedHalt): string[] {
+function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: OrderedHalt): string[] {
   return [
     ...(id === 'halt/pending' ? [`everything is halted, but the order could not be recorded: ${reason}`] : []),
     ...(cluster?.reached === false
@@ -179,7 +179,7 @@ async function resume(
   { reason = '', cluster }: { readonly reason?: string; readonly cluster?: boolean },
   person: string,
 ): Promise<ResumeReport> {
-  const reading = new Reading<never>();
+  const reading = new ReadResult<never>();
   const [halt, other] = (await activeHalts(context.deployments, reading.fail)).filter(
     (one) => one.halt.id === id && (cluster === undefined || cluster === (one.deployment.kind === 'postgres')),
   );
@@ -187,5 +187,5 @@ async function resume(
     throw reading.missing(404, 'not-found', `${id} is not an active halt`);
   if (other !== undefined)
     throw new ApiError(409, 'ambiguous', `both the cluster and the state directory have a ${id}: set "cluster" to true or false`);
-  return signed(liftHalt(halt.deployment, { id, reason, key: null, person }));
+  return explainMissingKey(liftHalt(halt.deployment, { id, reason, key: null, person }));
 }

@@ -7,7 +7,7 @@ import type { Static } from 'typebox';
 import type { Attention, Health } from '../../../operations/index.ts';
 import { ALERT_RULES, RUNBOOK } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { Source } from './inbox-sources.ts';
+import { CachedSource } from './inbox-sources.ts';
 
 export const Alert = Type.Object(
   {
@@ -23,21 +23,21 @@ export const Alert = Type.Object(
 export type Alert = Static<typeof Alert>;
 
 /** The rules are evaluated every ten seconds, so reading them more often than every five gains little. */
-export const ALERTS = new Source<Alert>('the alerts', 5000, (context, reading) =>
+export const ALERTS = new CachedSource<Alert>('the alerts', 5000, (context, reading) =>
   reading.addAll(context, async (deployment) => {
     const { attention, alerts, unreadable } = await deployment.health();
     reading.unreadable.push(...unreadable);
-    return [...attention.map(ofAttention), ...(await Promise.all(alerts.map(ofRule)))];
+    return [...attention.map(attentionAlert), ...(await Promise.all(alerts.map(ruleAlert)))];
   }),
 );
 
-function ofAttention({ kind, subject, what, next }: Attention): Alert {
+function attentionAlert({ kind, subject, what, next }: Attention): Alert {
   return { subject, rule: kind, severity: kind === 'interrupted' ? 'ticket' : 'page', detail: what, advice: next, runbook: null };
 }
 
 let runbook: Promise<string> | undefined;
 
-async function ofRule({ subject, rule, detail }: Health['alerts'][number]): Promise<Alert> {
+async function ruleAlert({ subject, rule, detail }: Health['alerts'][number]): Promise<Alert> {
   // A container image may omit the manual.
   runbook ??= readFile(new URL(`../../../../${RUNBOOK}`, import.meta.url), 'utf8').catch(() => '');
   const section = (await runbook).split(/^#+ /m).find((text) => text.startsWith(`${rule}\n`));

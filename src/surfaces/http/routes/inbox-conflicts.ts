@@ -13,7 +13,7 @@ import type { ApiContext } from '../context.ts';
 import { notFound } from '../errors.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { Source, Unreadable } from './inbox-sources.ts';
+import { CachedSource, Unreadable } from './inbox-sources.ts';
 
 const Text = Type.String();
 const MemoryName = Type.String({ description: "The name of the memory's ledger" });
@@ -43,9 +43,9 @@ export const Conflict = Type.Object(
 );
 export type Conflict = Static<typeof Conflict>;
 
-export const CONFLICTS = new Source<Conflict>('the memory conflicts', 1000, async (context, reading) => {
+export const CONFLICTS = new CachedSource<Conflict>('the memory conflicts', 1000, async (context, reading) => {
   const memories = listMemories(context.home);
-  for (const stored of memories) await reading.add(`the conflicts of ${stored.ledger}`, () => conflictsOf(context, stored));
+  for (const stored of memories) await reading.add(`the conflicts of ${stored.ledger}`, () => readConflicts(context, stored));
   // A cluster's conflicts are computed by the replicas, which are in the state directories of its nodes. Report those that cannot
   // be read here.
   await reading.addAll(context, async (deployment) => {
@@ -98,7 +98,7 @@ export const CONFLICT_ROUTES: readonly Route[] = [
           throw notFound(`there is no open conflict ${params.conflict}: it may already have been resolved`);
         await opened.resolve(params.conflict, body, person.name);
       };
-      await CONFLICTS.change(context, () => reach(context, stored, resolve));
+      await CONFLICTS.change(context, () => withStoredMemory(context, stored, resolve));
       return params;
     },
   }),
@@ -108,12 +108,12 @@ export const CONFLICT_ROUTES: readonly Route[] = [
  * The open conflicts of one memory. They are cached, so the memory is queried, and opened if necessary, only when its stored
  * conflicts have changed.
  */
-async function conflictsOf(context: ApiContext, stored: StoredMemory): Promise<readonly Conflict[]> {
+async function readConflicts(context: ApiContext, stored: StoredMemory): Promise<readonly Conflict[]> {
   const { records } = readStore(stored.store, [[memory.MEMORY_ROOM, 'conflict']]);
   const known = await context.shared(`conflicts ${stored.ledger}`, () => ({ version: '', conflicts: [] as Conflict[] }));
   const version = records.map(({ value }) => value).join();
   if (version === known.version) return known.conflicts;
-  const open = records.length === 0 ? [] : await reach(context, stored, (opened) => opened.conflicts());
+  const open = records.length === 0 ? [] : await withStoredMemory(context, stored, (opened) => opened.conflicts());
   const conflicts = open.map(({ id, scope, kind, about, question, sides }) => {
     const shown = sides.map((side) => ({ ...side, at: iso(side.at) }));
     return { memory: stored.ledger, id, scope, kind, about, question: question?.text ?? null, sides: shown };
@@ -121,7 +121,7 @@ async function conflictsOf(context: ApiContext, stored: StoredMemory): Promise<r
   return Object.assign(known, { version, conflicts }).conflicts;
 }
 
-async function reach<T>({ home }: ApiContext, stored: StoredMemory, use: (opened: MemoryAccess) => Promise<T>): Promise<T> {
+async function withStoredMemory<T>({ home }: ApiContext, stored: StoredMemory, use: (opened: MemoryAccess) => Promise<T>): Promise<T> {
   const { withMemory } = await import('../../../features/memory/index.ts');
   const { host, realm } = stored;
   return withMemory({ options: { home, realm, ...(host === null ? {} : { host }) }, stored }, use);

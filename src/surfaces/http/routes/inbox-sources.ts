@@ -3,7 +3,7 @@
  * of looking empty, and a slow source is read less often.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../../core/kernel/index.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { Deployment } from '../../../operations/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
@@ -24,7 +24,7 @@ export const Texts = Type.Array(Type.String());
 export const Unreadable = Type.Array(Type.String(), { description: 'The sources that could not be read, and why' });
 
 /** The result of one read: the items that were found, and a message for each place that could not be read. */
-export class Reading<T> {
+export class ReadResult<T> {
   readonly items: T[] = [];
   readonly unreadable: string[] = [];
 
@@ -46,7 +46,7 @@ export class Reading<T> {
   }
 
   readonly fail = (place: string, error: unknown): void => {
-    this.unreadable.push(hideLogins(`${place} could not be read: ${messageOf(error)}`));
+    this.unreadable.push(hideLogins(`${place} could not be read: ${errorMessage(error)}`));
   };
 
   /** The error for an item that was not found. It is a 503 while a source is unreadable, because the item may be there. */
@@ -59,29 +59,29 @@ export class Reading<T> {
 }
 
 interface Attempt<T> {
-  readonly reading: Reading<T>;
+  readonly reading: ReadResult<T>;
   readonly startedAt: number;
   readonly ended: Promise<void>;
 }
 
 interface Cache<T> {
-  last: Reading<T> | null;
+  last: ReadResult<T> | null;
   dueAt: number;
   attempt: Attempt<T> | null;
 }
 
-export class Source<T> {
+export class CachedSource<T> {
   readonly #name: string;
   readonly #everyMs: number;
-  readonly #fill: (context: ApiContext, reading: Reading<T>) => Promise<void>;
+  readonly #fill: (context: ApiContext, reading: ReadResult<T>) => Promise<void>;
   readonly #caches = new WeakMap<ApiContext, Cache<T>>();
 
-  constructor(name: string, everyMs: number, fill: (context: ApiContext, reading: Reading<T>) => Promise<void>) {
+  constructor(name: string, everyMs: number, fill: (context: ApiContext, reading: ReadResult<T>) => Promise<void>) {
     [this.#name, this.#everyMs, this.#fill] = [name, everyMs, fill];
   }
 
   /** A recent result, which all requests share. */
-  async read(context: ApiContext): Promise<Pick<Reading<T>, 'items' | 'unreadable'>> {
+  async read(context: ApiContext): Promise<Pick<ReadResult<T>, 'items' | 'unreadable'>> {
     const cache = this.#caches.get(context) ?? { last: null, dueAt: 0, attempt: null };
     this.#caches.set(context, cache);
     if (cache.last !== null && performance.now() < cache.dueAt) return cache.last;
@@ -100,7 +100,7 @@ export class Source<T> {
   }
 
   #start(context: ApiContext, cache: Cache<T>): Attempt<T> {
-    const [reading, startedAt] = [new Reading<T>(), performance.now()];
+    const [reading, startedAt] = [new ReadResult<T>(), performance.now()];
     const fill = (): Promise<T[]> => this.#fill(context, reading).then(() => []);
     const ended = reading.add(this.#name, fill).then(() => {
       const now = performance.now();

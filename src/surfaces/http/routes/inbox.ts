@@ -12,33 +12,33 @@ import { Halt, HALTS } from './halts-state.ts';
 import { HALT_ROUTES } from './halts.ts';
 import { Alert, ALERTS } from './inbox-alerts.ts';
 import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
-import { Source } from './inbox-sources.ts';
+import { CachedSource } from './inbox-sources.ts';
 import { HeldChange, Question } from './runs-schemas.ts';
 
 /** In order of urgency, except that an alert of the severity `ticket` comes last. */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
 
-function itemOf<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
+function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
   const since = Type.Union([Type.String(), Type.Null()]);
   return Type.Object({ kind: Type.Literal(kind), id: Type.String({ description: 'Unique within its kind' }), since, item });
 }
 
 const InboxItem = Type.Union(
   [
-    itemOf('unreadable', Type.Object({ detail: Type.String() })),
-    itemOf('alert', Alert),
-    itemOf('halt', Halt),
-    itemOf('approval', Approval),
-    itemOf('question', Question),
-    itemOf('change', HeldChange),
-    itemOf('dead-letter', LetterSummary),
-    itemOf('conflict', Conflict),
+    itemSchema('unreadable', Type.Object({ detail: Type.String() })),
+    itemSchema('alert', Alert),
+    itemSchema('halt', Halt),
+    itemSchema('approval', Approval),
+    itemSchema('question', Question),
+    itemSchema('change', HeldChange),
+    itemSchema('dead-letter', LetterSummary),
+    itemSchema('conflict', Conflict),
   ],
   { title: 'InboxItem' },
 );
 type InboxItem = Static<typeof InboxItem>;
 
-const TASKS = new Source<InboxItem>('the runs', 500, async (context, reading) => {
+const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
   const { runs, ofFleets, unreadable } = await readAllTasks(context);
   reading.unreadable.push(...unreadable);
   const [questions, changes] = [runs.flatMap((run) => run.questions), runs.flatMap((run) => run.held)];
@@ -51,10 +51,10 @@ const TASKS = new Source<InboxItem>('the runs', 500, async (context, reading) =>
       changes.push({ ...about, ...rest, change: commit, reasons: [...reasons] });
     }
   }
-  const idOf = ({ fleet, agent, run, task }: Question | HeldChange): string =>
+  const itemId = ({ fleet, agent, run, task }: Question | HeldChange): string =>
     `${fleet === undefined ? run : `${fleet}/${agent}`} ${task}`;
-  for (const item of questions) reading.items.push({ kind: 'question', id: idOf(item), since: item.since, item });
-  for (const item of changes) reading.items.push({ kind: 'change', id: idOf(item), since: item.since, item });
+  for (const item of questions) reading.items.push({ kind: 'question', id: itemId(item), since: item.since, item });
+  for (const item of changes) reading.items.push({ kind: 'change', id: itemId(item), since: item.since, item });
 });
 
 export const INBOX_ROUTES: readonly Route[] = [
@@ -83,7 +83,7 @@ export const INBOX_ROUTES: readonly Route[] = [
       const counts: Record<string, number> = Object.fromEntries(KINDS.map((kind) => [kind, 0]));
       for (const { kind } of all) counts[kind]! += 1;
       const chosen = all.filter(({ kind }) => kind === 'unreadable' || (kind === (query.kind ?? kind) && kind !== query.without));
-      return { ...paginate(chosen, query, (one) => [rankOf(one), one.since ?? '', one.id]), total: all.length, counts };
+      return { ...paginate(chosen, query, (one) => [urgencyRank(one), one.since ?? '', one.id]), total: all.length, counts };
     },
   }),
   ...APPROVAL_ROUTES,
@@ -92,7 +92,7 @@ export const INBOX_ROUTES: readonly Route[] = [
   ...HALT_ROUTES,
 ];
 
-function rankOf(one: InboxItem): number {
+function urgencyRank(one: InboxItem): number {
   return one.kind === 'alert' && one.item.severity === 'ticket' ? KINDS.length : KINDS.indexOf(one.kind);
 }
 

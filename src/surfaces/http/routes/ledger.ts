@@ -1,6 +1,6 @@
 /** The routes that list the ledgers, search one, and read an entry with its inclusion proof. */
 import { listLedgers } from '../../../operations/index.ts';
-import { bodyOf, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
+import { parseEntryBody, formatEntry, type LedgerSource, type ReadEntry, readEntry } from '../../../operations/ledger/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
@@ -38,8 +38,8 @@ export const LEDGER_ROUTES: readonly Route[] = [
       ),
     ),
     async handle({ context, query }) {
-      const { items, next } = paginate(await listLedgers(context.deployments), query, ({ name }) => orderOf(name));
-      return { items: items.map((one) => ({ name: one.name, cluster: one.isInCluster, ...sizeOf(one) })), next };
+      const { items, next } = paginate(await listLedgers(context.deployments), query, ({ name }) => ledgerSortKey(name));
+      return { items: items.map((one) => ({ name: one.name, cluster: one.isInCluster, ...readLedgerSize(one) })), next };
     },
   }),
   route({
@@ -58,13 +58,13 @@ export const LEDGER_ROUTES: readonly Route[] = [
     response: ScannedPage(Entry),
     async handle({ context, params, query }) {
       const { kind, correlation } = query;
-      const words = query.q?.toLowerCase() ?? '';
+      const searchText = query.q?.toLowerCase() ?? '';
       return scanPage([await ledgerNamed(context, params.ledger)], query, (entry) => {
         const text = entry.text ?? '';
         if (kind !== undefined && entry.kind !== kind) return null;
         if (correlation !== undefined && entry.cause !== correlation && !text.includes(correlation)) return null;
-        const summary = summaryOf(entry);
-        return [text, summary].some((one) => one.toLowerCase().includes(words)) ? shown(entry, summary) : null;
+        const summary = summarizeEntry(entry);
+        return [text, summary].some((one) => one.toLowerCase().includes(searchText)) ? toEntryRow(entry, summary) : null;
       });
     },
   }),
@@ -89,7 +89,7 @@ export const LEDGER_ROUTES: readonly Route[] = [
       const entry = stored === undefined ? null : readEntry(source.name, stored);
       if (entry === null) throw notFound(`entry ${index} of ${source.name} was pruned, or is damaged: verification tells which`);
       const proof = await source.prove(index);
-      return { ...shown(entry, summaryOf(entry)), body: bodyOf(entry), proof: proof && { schema: 'skein.proof.v1', ...proof } };
+      return { ...toEntryRow(entry, summarizeEntry(entry)), body: parseEntryBody(entry), proof: proof && { schema: 'skein.proof.v1', ...proof } };
     },
   }),
 ];
@@ -101,12 +101,12 @@ async function ledgerNamed(context: ApiContext, name: string): Promise<LedgerSou
 }
 
 /** The sort key of a ledger: by name, with partitions in ascending order and the newest run first. */
-function orderOf(name: string): readonly [string, number] {
+function ledgerSortKey(name: string): readonly [string, number] {
   const [, group = name, number = -1] = /^(.*)\/(\d{1,15})$/.exec(name) ?? [];
   return [group, group === 'run' ? -Number(number) : Number(number)];
 }
 
-function sizeOf(source: LedgerSource): { entries: number | null; problem: string | null } {
+function readLedgerSize(source: LedgerSource): { entries: number | null; problem: string | null } {
   try {
     return { entries: source.length(), problem: null };
   } catch (error) {
@@ -115,12 +115,12 @@ function sizeOf(source: LedgerSource): { entries: number | null; problem: string
   }
 }
 
-function summaryOf(entry: ReadEntry): string {
-  const body = bodyOf(entry);
+function summarizeEntry(entry: ReadEntry): string {
+  const body = parseEntryBody(entry);
   if (body !== null || entry.text === null) return formatEntry(entry.kind, body);
   return /^"?sealed\./.test(entry.text) ? 'the body of this entry is encrypted' : entry.text;
 }
 
-function shown({ index, kind, at, cause }: ReadEntry, summary: string) {
+function toEntryRow({ index, kind, at, cause }: ReadEntry, summary: string) {
   return { index, kind, at, cause, summary: summary.length > SUMMARY_CHARS ? `${summary.slice(0, SUMMARY_CHARS)}…` : summary };
 }

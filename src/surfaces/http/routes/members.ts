@@ -1,7 +1,7 @@
 /** The routes for the members of a fleet's mesh: their health and quarantine, coordinated actions and scatter-gather. */
-import { meshOf } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { ContractName, IDEMPOTENCY, InFleet, keyOf, typeIn } from '../fleet-requests.ts';
+import { ContractName, IDEMPOTENCY, FleetParams, idempotencyKeyHeader, resolveContractType } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 
@@ -34,7 +34,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/members',
     summary: "List the members of a fleet's mesh",
     role: 'viewer',
-    params: InFleet,
+    params: FleetParams,
     query: Type.Object(PAGE),
     live: 2000,
     response: Page(
@@ -62,7 +62,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       ),
     ),
     handle: async ({ context, params, query }) =>
-      paginate(await meshOf(await context.fleet(params.fleet)).members(), query, ({ name }) => [name]),
+      paginate(await createMeshClient(await context.fleet(params.fleet)).members(), query, ({ name }) => [name]),
   }),
   route({
     id: 'getMeshHealth',
@@ -70,7 +70,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/mesh',
     summary: "Read the mode, sectors and conflicts of a fleet's mesh",
     role: 'viewer',
-    params: InFleet,
+    params: FleetParams,
     live: 2000,
     response: Type.Object({
       mode: Type.String(),
@@ -104,7 +104,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
         }),
       ),
     }),
-    handle: async ({ context, params }) => meshOf(await context.fleet(params.fleet)).status(),
+    handle: async ({ context, params }) => createMeshClient(await context.fleet(params.fleet)).status(),
   }),
   route({
     id: 'quarantineMembers',
@@ -112,11 +112,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/mesh/quarantine',
     summary: 'Keep members out of new actions and gathers',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     body: Type.Object({ members: Targets }, closed),
     response: Changed,
     handle: async ({ context, params, body }) => ({
-      members: await meshOf(await context.fleet(params.fleet)).quarantine(body.members),
+      members: await createMeshClient(await context.fleet(params.fleet)).quarantine(body.members),
     }),
   }),
   route({
@@ -125,11 +125,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/mesh/heal',
     summary: 'End the quarantine of members, or of all, and close their breakers',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     body: Type.Object({ members: Type.Optional(Targets) }, closed),
     response: Changed,
     handle: async ({ context, params, body }) => ({
-      members: await meshOf(await context.fleet(params.fleet)).heal(body.members),
+      members: await createMeshClient(await context.fleet(params.fleet)).heal(body.members),
     }),
   }),
   route({
@@ -138,7 +138,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/actions',
     summary: 'Have members commit an action at a common time',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     headers: Type.Object(IDEMPOTENCY),
     body: Type.Object(
       {
@@ -188,9 +188,9 @@ export const MEMBER_ROUTES: readonly Route[] = [
       const fleet = await context.fleet(params.fleet);
       // A full type name is not looked up, because external processes that have joined may act on types that the fleet's own
       // agents do not have.
-      const type = contract.includes('.') ? contract : await typeIn(fleet, 'actions', contract);
-      const key = keyOf(headers);
-      return meshOf(fleet).actByType(type, data, { ...options, signal, ...(key === undefined ? {} : { idempotencyKey: key }) });
+      const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'actions', contract);
+      const key = idempotencyKeyHeader(headers);
+      return createMeshClient(fleet).actByType(type, data, { ...options, signal, ...(key === undefined ? {} : { idempotencyKey: key }) });
     },
   }),
   route({
@@ -199,7 +199,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/gathers',
     summary: 'Ask the members that offer a contract, until a quorum has answered',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     body: Type.Object(
       {
         contract: ContractName,
@@ -223,8 +223,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
     }),
     async handle({ context, params, body: { contract, data, ...options }, signal }) {
       const fleet = await context.fleet(params.fleet);
-      const type = contract.includes('.') ? contract : await typeIn(fleet, 'accepts', contract);
-      return meshOf(fleet).gather(type, data, { ...options, signal });
+      const type = contract.includes('.') ? contract : await resolveContractType(fleet, 'accepts', contract);
+      return createMeshClient(fleet).gather(type, data, { ...options, signal });
     },
   }),
 ];

@@ -3,7 +3,7 @@
  */
 import type { Static, TProperties, TSchema } from 'typebox';
 import { callMesh, meshIsLive } from '../../../features/mesh/index.ts';
-import { meshPlace } from '../../../platform/index.ts';
+import { findProjectRoot } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { ApiContext } from '../context.ts';
 import { type Route, route } from '../route.ts';
@@ -11,13 +11,13 @@ import { type Route, route } from '../route.ts';
 const [Text, Count, Flag] = [Type.String(), Type.Number(), Type.Optional(Type.Boolean())];
 const [Texts, Counts] = [Type.Array(Text), Type.Array(Count)];
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
-const open = <T extends TProperties>(fields: T) => Type.Object(fields, { additionalProperties: true });
+const openObject = <T extends TProperties>(fields: T) => Type.Object(fields, { additionalProperties: true });
 
 /**
  * The last operation, in which the agents act at a `target` time. `verb` is its command. `told` counts the agents that were sent
  * the operation, and `offUs` is the delay of their commits in microseconds.
  */
-const Operation = open({
+const Operation = openObject({
   verb: Text,
   text: Text,
   target: Count,
@@ -26,13 +26,13 @@ const Operation = open({
   invited: Count,
   inWindow: Count,
   arrival: Type.Array(Count, { description: 'Commits in each half millisecond, from 10 ms before the target time' }),
-  offUs: orNull(open({ p50: Count, p99: Count })),
+  offUs: orNull(openObject({ p50: Count, p99: Count })),
   classes: Type.Array(
-    open({
+    openObject({
       agentClass: Count,
       told: Count,
-      tookMs: orNull(open({ p50: Count, p95: Count })),
-      dots: Type.Array(open({ toldMs: Count, readyMs: orNull(Count) }), {
+      tookMs: orNull(openObject({ p50: Count, p95: Count })),
+      dots: Type.Array(openObject({ toldMs: Count, readyMs: orNull(Count) }), {
         description: 'A sample of agents, in milliseconds before the target time',
       }),
     }),
@@ -43,7 +43,7 @@ const NumberedMesh = Type.Object(
   {
     at: Count,
     synthetic: Flag,
-    status: open({
+    status: openObject({
       agents: Count,
       active: Count,
       degraded: Count,
@@ -55,11 +55,11 @@ const NumberedMesh = Type.Object(
       openClusters: Count,
       conflictsHour: Count,
       meanImpedanceMs: Count,
-      underWay: Type.Array(open({ operation: Text, target: Count, ready: Count })),
+      underWay: Type.Array(openObject({ operation: Text, target: Count, ready: Count })),
     }),
-    incidents: Type.Array(open({ at: Count, where: Text, agents: Count, done: Text })),
-    asked: Type.Array(open({ job: Count, text: Text, asked: Texts })),
-    moment: open({ cells: Text, clustersPerSector: Count, agentsPerCluster: Count, counts: Counts }),
+    incidents: Type.Array(openObject({ at: Count, where: Text, agents: Count, done: Text })),
+    asked: Type.Array(openObject({ job: Count, text: Text, asked: Texts })),
+    moment: openObject({ cells: Text, clustersPerSector: Count, agentsPerCluster: Count, counts: Counts }),
     last: orNull(Operation),
   },
   { title: 'NumberedMesh', additionalProperties: true },
@@ -80,7 +80,7 @@ export const MESH_ROUTES: readonly Route[] = [
 ];
 
 export async function liveMesh({ surface }: ApiContext): Promise<NumberedMesh | null> {
-  const place = meshPlace(surface.cwd);
+  const place = findProjectRoot(surface.cwd);
   const live = meshIsLive(place) ? await callMesh(place, { verb: 'live' }) : null;
   return live?.ok === true ? (live.value.data as NumberedMesh) : null;
 }

@@ -8,9 +8,9 @@ import type { FindOptions } from '../../../features/flow/message-methods.ts';
 import type { StreamEvent, StreamOptions } from '../../../features/flow/stream-events.ts';
 import { openStream } from '../../../features/flow/stream-reader.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { parsed } from '../../shared/calls.ts';
+import { parseJsonOrNull } from '../../shared/calls.ts';
 import type { ServerEvent } from '../events.ts';
-import { accessTo, InFleet, methodsOf, OfMessage } from '../fleet-requests.ts';
+import { accessTo, FleetParams, fleetMessageMethods, MessageParams } from '../fleet-requests.ts';
 import { PAGE, Page } from '../pagination.ts';
 import { type Route, route, streamRoute } from '../route.ts';
 
@@ -48,9 +48,9 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id',
     summary: 'Read the state, status and attributes of a message, also while its handler runs or waits',
     role: 'viewer',
-    params: OfMessage,
+    params: MessageParams,
     response: Message,
-    handle: async ({ context, params, signal }) => methodsOf(await context.fleet(params.fleet), signal).describe(params.id),
+    handle: async ({ context, params, signal }) => fleetMessageMethods(await context.fleet(params.fleet), signal).describe(params.id),
   }),
   route({
     id: 'findMessages',
@@ -58,7 +58,7 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/search',
     summary: 'Find messages by their attributes, newest first. A short or empty page may have a next one',
     role: 'viewer',
-    params: InFleet,
+    params: FleetParams,
     query: Type.Object({
       attributes: Type.String({ description: 'A JSON object of the values that a message must all have, the rarest first' }),
       state: Type.Optional(Phase),
@@ -67,8 +67,8 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     }),
     response: Page(Message),
     async handle({ context, params, query, signal }) {
-      const attributes = (parsed(query.attributes) ?? query.attributes) as FindOptions['attributes']; // `find` validates it
-      const { messages, next } = await methodsOf(await context.fleet(params.fleet), signal).find({ ...query, attributes });
+      const attributes = (parseJsonOrNull(query.attributes) ?? query.attributes) as FindOptions['attributes']; // `find` validates it
+      const { messages, next } = await fleetMessageMethods(await context.fleet(params.fleet), signal).find({ ...query, attributes });
       return { items: messages, next };
     },
   }),
@@ -78,7 +78,7 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id/stream',
     summary: 'Follow what the handler of a message writes, as the events chunk, discard and end',
     role: 'viewer',
-    params: OfMessage,
+    params: MessageParams,
     query: Type.Object({
       after: Type.Optional(Type.String({ description: 'The cursor of the last event that the client has' })),
       agent: Type.Optional(Type.String({ description: 'Whose stream to read, if several agents receive the message' })),

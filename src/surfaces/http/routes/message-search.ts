@@ -10,7 +10,7 @@ import {
   searchMessages,
 } from '../../../operations/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
-import { InFleet } from '../fleet-requests.ts';
+import { FleetParams } from '../fleet-requests.ts';
 import { decodeCursor, encodeCursor, Page, PAGE, PAGE_SIZE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { MessageState } from './fleets-schemas.ts';
@@ -46,12 +46,12 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     summary: 'Search the messages of a fleet: the unfinished and then the finished ones, newest first',
     role: 'viewer',
     live: 2000,
-    params: InFleet,
+    params: FleetParams,
     query: Query,
     response: MessageList,
     handle: async ({ context, params: { fleet }, query: { cursor, limit, ...filter } }) =>
       toResponse(
-        await searchMessages(await context.deployments.of(fleet), fleet, parseFilter(filter), searchOptions(cursor, limit)),
+        await searchMessages(await context.deployments.forFleet(fleet), fleet, parseFilter(filter), searchOptions(cursor, limit)),
       ),
   }),
   route({
@@ -60,7 +60,7 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/cancel-plan',
     summary: 'List the unfinished messages that match, in order to cancel them',
     role: 'viewer',
-    params: InFleet,
+    params: FleetParams,
     query: Type.Object({ ...FILTER, state }),
     response: Type.Object(
       {
@@ -72,7 +72,7 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
       { title: 'CancelPlan' },
     ),
     handle: async ({ context, params: { fleet }, query }) =>
-      planCancel(await context.deployments.of(fleet), fleet, parseFilter(query)),
+      planCancel(await context.deployments.forFleet(fleet), fleet, parseFilter(query)),
   }),
   route({
     id: 'cancelMessages',
@@ -80,7 +80,7 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/cancel',
     summary: 'Cancel exactly these messages, and report on each',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     body: Type.Object({ ids: Type.Array(Type.String({ minLength: 1, maxLength: 200 })) }, closed),
     bodyBytesMax: 8 * 2 ** 20,
     response: Type.Object(

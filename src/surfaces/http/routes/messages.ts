@@ -9,16 +9,16 @@ import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../cor
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError } from '../errors.ts';
 import {
-  ask,
+  askFleet,
   ContractName,
   IDEMPOTENCY,
-  InFleet,
-  keyOf,
+  FleetParams,
+  idempotencyKeyHeader,
   MessageId,
-  OfMessage,
+  MessageParams,
   sendMessage,
   TRACE,
-  waitersOf,
+  resultWaiters,
 } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
@@ -66,7 +66,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/contracts',
     summary: "List a running fleet's contracts with their JSON Schemas",
     role: 'viewer',
-    params: InFleet,
+    params: FleetParams,
     query: Type.Object(PAGE),
     response: Page(
       Type.Object({
@@ -78,7 +78,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       }),
     ),
     handle: async ({ context, params, query, signal }) =>
-      paginate(await ask<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [
+      paginate(await askFleet<ListedContract[]>(await context.fleet(params.fleet), { op: 'contracts' }, signal), query, ({ type }) => [
         type,
       ]),
   }),
@@ -88,7 +88,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages',
     summary: 'Send a message, and optionally wait for its result',
     role: 'operator',
-    params: InFleet,
+    params: FleetParams,
     query: Wait,
     headers: Type.Object({ ...IDEMPOTENCY, ...TRACE }),
     body: Sending,
@@ -108,7 +108,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
           attributes: body.attributes as Attributes | undefined,
           at,
           person: person.name,
-          key: keyOf(headers),
+          key: idempotencyKeyHeader(headers),
           traceparent,
           tracestate,
         },
@@ -118,7 +118,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const accepted = { id: sent.id, state: 'pending' } as const;
       if (query.wait === undefined) return accepted;
       // The message is stored, so an error here must not make the client send it again.
-      return resultOf(fleet, sent.id, query.wait, request).catch((error: unknown) => {
+      return awaitResult(fleet, sent.id, query.wait, request).catch((error: unknown) => {
         if (error instanceof SkeinError && error.code === 'not-found') throw error;
         return accepted;
       });
@@ -130,12 +130,12 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id/result',
     summary: 'Read the result of a message, or wait for it',
     role: 'viewer',
-    params: OfMessage,
+    params: MessageParams,
     query: Wait,
     statuses: [202, 200],
     response: Result,
     handle: async (request) =>
-      resultOf(await request.context.fleet(request.params.fleet), request.params.id, request.query.wait ?? 0, request),
+      awaitResult(await request.context.fleet(request.params.fleet), request.params.id, request.query.wait ?? 0, request),
   }),
   route({
     id: 'signalMessage',
@@ -143,7 +143,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id/signals/:name',
     summary: "Answer a handler's waitForSignal",
     role: 'operator',
-    params: Type.Object({ ...OfMessage.properties, name: Type.String() }),
+    params: Type.Object({ ...MessageParams.properties, name: Type.String() }),
     headers: Type.Object(IDEMPOTENCY),
     body: Type.Object({ data: Type.Optional(Type.Unknown({ default: {} })) }, { additionalProperties: false }),
     bodyBytesMax: PAYLOAD_BYTES_MAX,
@@ -155,11 +155,11 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const fleet = await context.fleet(name);
       // The default is `{}`, because a handler would take null for a timeout.
       const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
-      const key = keyOf(headers);
+      const key = idempotencyKeyHeader(headers);
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
-      if (!(await ask(fleet, { op: 'signal', ...target, data, token, person: person.name }, signal)))
-        throw notOpen(name, target.id);
-      const { kept, awaited } = await ask<SignalState>(fleet, { op: 'signals', id: target.id }, signal);
+      if (!(await askFleet(fleet, { op: 'signal', ...target, data, token, person: person.name }, signal)))
+        throw notOpenError(name, target.id);
+      const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: target.id }, signal);
       return { received: !kept.includes(target.name), awaited };
     },
   }),
@@ -169,23 +169,23 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/messages/:id/cancel',
     summary: 'Cancel a message and the work that it has caused',
     role: 'operator',
-    params: OfMessage,
+    params: MessageParams,
     response: Type.Object({ id }),
     async handle({ context, person, params, signal }) {
-      const wasOpen = await ask(await context.fleet(params.fleet), { op: 'cancel', id: params.id, person: person.name }, signal);
-      if (wasOpen !== true) throw notOpen(params.fleet, params.id);
+      const wasOpen = await askFleet(await context.fleet(params.fleet), { op: 'cancel', id: params.id, person: person.name }, signal);
+      if (wasOpen !== true) throw notOpenError(params.fleet, params.id);
       return { id: params.id };
     },
   }),
 ];
 
-async function resultOf(
+async function awaitResult(
   fleet: FleetConnection,
   message: string,
   seconds: number,
   { signal, http }: ApiRequest,
 ): Promise<Static<typeof Result>> {
-  const outcome = await waitersOf(fleet).outcome(message, seconds * 1000, signal);
+  const outcome = await resultWaiters(fleet).outcome(message, seconds * 1000, signal);
   if (outcome === null) return { id: message, state: 'pending' };
   if ('error' in outcome && !FAILURES.includes(outcome.error.code)) throw decodeError(outcome.error);
   http.status(200);
@@ -194,6 +194,6 @@ async function resultOf(
   return { id: message, state: code === 'cancelled' ? code : 'failed', error: { message: outcome.error.message, reason } };
 }
 
-function notOpen(fleet: string, message: string): ApiError {
+function notOpenError(fleet: string, message: string): ApiError {
   return new ApiError(409, 'not-open', `the fleet ${fleet} has no open message ${message}: it has ended, or the id is wrong`);
 }

@@ -4,7 +4,7 @@ import type { FleetClient } from '../../../features/fleet/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { LoggedOutput } from '../../../features/fleet/subscriptions.ts';
-import { ask, ContractName, InFleet, typeIn } from '../fleet-requests.ts';
+import { askFleet, ContractName, FleetParams, resolveContractType } from '../fleet-requests.ts';
 import { type Route, streamRoute } from '../route.ts';
 
 type FlowStatus = Awaited<ReturnType<FleetClient['status']>>;
@@ -17,7 +17,7 @@ export const OUTPUT_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/outputs',
     summary: "Follow a fleet's outputs",
     role: 'viewer',
-    params: InFleet,
+    params: FleetParams,
     query: Type.Object({
       after: Type.Optional(
         Type.Integer({ minimum: 0, description: '0 starts at the earliest stored output. Default: only new ones' }),
@@ -37,12 +37,12 @@ export const OUTPUT_ROUTES: readonly Route[] = [
     }),
     async handle({ context, params, query, headers, signal }) {
       const fleet = await context.fleet(params.fleet);
-      const types = await Promise.all((query.contract ?? []).map((word) => typeIn(fleet, 'outputs', word)));
+      const types = await Promise.all((query.contract ?? []).map((typeOrName) => resolveContractType(fleet, 'outputs', typeOrName)));
       const resumed = headers['last-event-id'];
-      const stored = async (): Promise<FlowStatus['outputs']> => (await ask<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
+      const stored = async (): Promise<FlowStatus['outputs']> => (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
       let cursor =
         resumed ?? (query.after === 0 ? Math.max(0, (await stored()).first - 1) : (query.after ?? (await stored()).last));
-      let page = refuseGap(await ask<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
+      let page = refuseGap(await askFleet<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
       return (async function* () {
         yield { id: cursor };
         for (; !signal.aborted; page = refuseGap(await nextPage(fleet, cursor), cursor))

@@ -1,6 +1,6 @@
 /** The routes that read the active policy, and the policy decisions that the ledgers record. */
 import { listLedgers } from '../../../operations/index.ts';
-import { decisionIn } from '../../../operations/ledger/index.ts';
+import { parsePolicyDecision } from '../../../operations/ledger/index.ts';
 import { PolicyFiles, policyState } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { notFound, unwrap } from '../errors.ts';
@@ -44,7 +44,7 @@ export const POLICY_ROUTES: readonly Route[] = [
       { title: 'Policy' },
     ),
     handle: async ({ context }) =>
-      (await context.deployments.of()).withPolicy(async ({ files }) => {
+      (await context.deployments.forFleet()).withPolicy(async ({ files }) => {
         const { active, changes } = unwrap(policyState(files));
         const set = active === null ? null : (files.set(active) as StoredSet);
         return {
@@ -88,7 +88,7 @@ export const POLICY_ROUTES: readonly Route[] = [
       if (sources.length === 0) throw notFound(`there is no ledger "${query.ledger}"`);
       let recorded: ReadonlyMap<string, readonly string[]> | undefined;
       return scanPage(sources, query, (entry) => {
-        const decision = decisionIn(entry);
+        const decision = parsePolicyDecision(entry);
         if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) return null;
         const { id, rules, ...rest } = decision;
         const isRuled = id !== null && rest.reason !== 'own-work';

@@ -4,21 +4,21 @@ import { work } from '../../../core/contracts/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError } from '../errors.ts';
 
-const Words = Type.String({ pattern: '\\S', maxLength: work.REPLY_CHARS_MAX });
+const ReplyText = Type.String({ pattern: '\\S', maxLength: work.REPLY_CHARS_MAX });
 const LineComment = Type.Object(
   {
     path: Type.String({ minLength: 1 }),
     line: Type.Integer({ minimum: 1 }),
     side: Type.Optional(Type.Enum(['before', 'after'], { description: 'The version that `line` counts in. Default: after' })),
     quote: Type.Optional(Type.String({ description: 'The text of the line, by which the agent finds it if it has moved' })),
-    text: Words,
+    text: ReplyText,
   },
   { title: 'LineComment', additionalProperties: false },
 );
 
 export const Reply = Type.Object(
   {
-    text: Type.Optional(Words),
+    text: Type.Optional(ReplyText),
     comments: Type.Optional(Type.Array(LineComment)),
     id: Type.Optional(Type.String({ pattern: '^[!-~]{1,100}$', description: 'A reply with the same id is taken only once' })),
   },

@@ -9,7 +9,7 @@ import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
 import { formatReply, Reply } from './review-replies.ts';
-import { deliveriesOf, findRun, findTask, OF_RUN, OF_TASK, stateOf } from './runs-data.ts';
+import { deliveryReader, findRun, findTask, RUN_PARAMS, TASK_PARAMS, displayedTaskState } from './runs-data.ts';
 import { Count, orNull, Text, Texts, Verdicts } from './runs-schemas.ts';
 
 const POLL_MS = 100;
@@ -26,7 +26,7 @@ function decisionRoute(decision: 'approve' | 'reject', summary: string): Route {
     path: `/runs/:run/tasks/:task/${decision}`,
     summary,
     role: 'approver',
-    params: Type.Object(OF_TASK),
+    params: Type.Object(TASK_PARAMS),
     body: Type.Object(
       {
         change: Type.String({
@@ -59,7 +59,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     path: '/runs/:run/tasks',
     summary: "Add a task to a live run. It uses the run's agents, checks and limits",
     role: 'operator',
-    params: Type.Object(OF_RUN),
+    params: Type.Object(RUN_PARAMS),
     body: Type.Object(
       {
         title: Text,
@@ -87,7 +87,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     path: '/runs/:run/tasks/:task/reply',
     summary: "Send a message and line comments to a task's agent. A run that has ended continues under its own limits",
     role: 'operator',
-    params: Type.Object(OF_TASK),
+    params: Type.Object(TASK_PARAMS),
     body: Reply,
     response: Edited,
     async handle({ context, person, params, body, signal }) {
@@ -111,12 +111,12 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     path: '/runs/:run/tasks/:task/cancel',
     summary: 'Cancel one task of a live run for good',
     role: 'operator',
-    params: Type.Object(OF_TASK),
+    params: Type.Object(TASK_PARAMS),
     response: Edited,
     async handle({ context, person, params }) {
       const { fleet } = await findTask(context, params);
       const task = unwrap(await fleet.cancelTask(params.run, params.task, { by: person.name }));
-      return { run: params.run, task: { id: params.task, state: stateOf(task), detail: task.detail } };
+      return { run: params.run, task: { id: params.task, state: displayedTaskState(task), detail: task.detail } };
     },
   }),
   route({
@@ -125,7 +125,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     path: '/runs/:run/landing',
     summary: 'Show what landing the run would do to the branch that is checked out',
     role: 'viewer',
-    params: Type.Object(OF_RUN),
+    params: Type.Object(RUN_PARAMS),
     response: Type.Object(
       {
         ...LANDING,
@@ -147,13 +147,13 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     path: '/runs/:run/land',
     summary: 'Check the planned commits again and move the branch. Fails if the plan has changed',
     role: 'approver',
-    params: Type.Object(OF_RUN),
+    params: Type.Object(RUN_PARAMS),
     body: Type.Object({ plan: Type.String({ pattern: '^[0-9a-f]{16}$' }) }, closed),
     response: Landed,
     async handle({ context, person, params: { run }, body }) {
       await findRun(context, run);
       const landed = await context.command<Static<typeof Landed>>(person, ['land', `--plan=${body.plan}`, run]);
-      (await deliveriesOf(context)).refresh();
+      (await deliveryReader(context)).refresh();
       const { branch, how, from, to, tasks, notes, verdicts } = landed;
       return { branch, how, from, to, tasks, notes, verdicts };
     },

@@ -10,11 +10,11 @@ import { notFound, unwrap } from '../errors.ts';
 import { decodeCursor, encodeCursor, Page, PAGE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
-import { findTask, OF_TASK } from './runs-data.ts';
+import { findTask, TASK_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text } from './runs-schemas.ts';
 
 const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
-const Params = Type.Object({ ...OF_TASK, attempt: Count });
+const Params = Type.Object({ ...TASK_PARAMS, attempt: Count });
 const Offset = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });
 const Event = Type.Object(
   {
@@ -54,12 +54,12 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
         const { events, note } = isRebuilt
           ? await storedOutput(fleet.repository, view)(task, attempt)
           : { events: [], note: null };
-        return { items: events.map(eventOf), next: null, earlier: false, note };
+        return { items: events.map(toTranscriptEvent), next: null, earlier: false, note };
       }
       const { events, earlier, next } = page;
-      const isCut = !isRunning && next === null && events.length > 0 && events.at(-1)!.type !== 'end';
-      const note = isCut ? 'the transcript is incomplete: Skein was killed or the disk was full' : null;
-      return { items: events.map(eventOf), next: next === null ? null : encodeCursor(next), earlier, note };
+      const isTruncated = !isRunning && next === null && events.length > 0 && events.at(-1)!.type !== 'end';
+      const note = isTruncated ? 'the transcript is incomplete: Skein was killed or the disk was full' : null;
+      return { items: events.map(toTranscriptEvent), next: next === null ? null : encodeCursor(next), earlier, note };
     },
   }),
   route({
@@ -94,13 +94,13 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
   }),
 ];
 
-interface Which {
+interface AttemptAddress {
   readonly run: string;
   readonly task: string;
   readonly attempt: number;
 }
 
-async function findAttempt(context: ApiContext, which: Which) {
+async function findAttempt(context: ApiContext, which: AttemptAddress) {
   const found = await findTask(context, which);
   const attempt: work.AttemptRecord | undefined = found.task.attempts.find(({ fence }) => fence === which.attempt);
   if (attempt === undefined) throw notFound(`task ${which.task} has no attempt ${which.attempt}`);
@@ -108,7 +108,7 @@ async function findAttempt(context: ApiContext, which: Which) {
 }
 
 /** Only the commit in an attempt's record can be read. A change that contains a secret is never recorded there. */
-async function findChange(context: ApiContext, which: Which) {
+async function findChange(context: ApiContext, which: AttemptAddress) {
   const { fleet, task, attempt } = await findAttempt(context, which);
   const [{ repository }, { change }] = [fleet, attempt];
   if (change === null) throw notFound(`attempt ${which.attempt} of task ${which.task} has no change to show`);
@@ -119,6 +119,6 @@ async function findChange(context: ApiContext, which: Which) {
   return { repository, change, files, reasons: attempt.outcome === 'held' ? (task.needsReview ?? []) : [] };
 }
 
-function eventOf({ task: _task, ...event }: TranscriptEvent) {
+function toTranscriptEvent({ task: _task, ...event }: TranscriptEvent) {
   return { ...event, at: iso(event.at) };
 }

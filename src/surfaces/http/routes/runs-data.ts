@@ -1,7 +1,7 @@
 /**
  * Reads the runs of the served git repository for the routes about runs. Here `fleet` is the handle to all runs of a repository.
  */
-import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
@@ -13,11 +13,11 @@ import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
 import type { HeldChange, Question, RunRow } from './runs-schemas.ts';
 
-export const OF_RUN = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
-export const OF_TASK = { ...OF_RUN, task: Type.String() };
+export const RUN_PARAMS = { run: Type.String({ pattern: '^[1-9][0-9]{0,8}$' }) };
+export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
 
 /** A summary of one run, with what the run list, the board and the inbox show. */
-export interface Digest {
+export interface RunDigest {
   readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
   readonly runId?: RunSnapshot['runId'];
   readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent', string> & {
@@ -29,26 +29,26 @@ export interface Digest {
 }
 
 /** The shared reader of the repository's runs, or null outside a git repository. */
-export async function readerOf(context: ApiContext): Promise<RunReader<Digest> | null> {
+export async function runReader(context: ApiContext): Promise<RunReader<RunDigest> | null> {
   const fleet = await context.repository();
-  return fleet && context.shared('runs', () => new RunReader(fleet.repository, digestOf));
+  return fleet && context.shared('runs', () => new RunReader(fleet.repository, buildDigest));
 }
 
 /** The summaries of all runs, newest first. Empty outside a git repository. */
-export async function allDigests(context: ApiContext): Promise<Digest[]> {
-  const reader = await readerOf(context);
+export async function allDigests(context: ApiContext): Promise<RunDigest[]> {
+  const reader = await runReader(context);
   return reader === null ? [] : reader.digests(await reader.numbers());
 }
 
 /**
  * The shared reader of where the runs' changes went: pull requests and the checked-out branch. Call it only in a git repository.
  */
-export function deliveriesOf(context: ApiContext): Promise<Deliveries> {
+export function deliveryReader(context: ApiContext): Promise<Deliveries> {
   return context.shared('deliveries', async () => new Deliveries((await context.repository())!.repository));
 }
 
 export async function findRun(context: ApiContext, run: string): Promise<RunSnapshot & { readonly fleet: Fleet }> {
-  const [fleet, reader] = [await context.repository(), await readerOf(context)];
+  const [fleet, reader] = [await context.repository(), await runReader(context)];
   const found = await reader?.read(run);
   if (fleet === null || found === undefined || (!found.ok && found.problem.kind === 'usage'))
     throw notFound(`there is no run ${run}`);
@@ -65,7 +65,7 @@ export async function findTask(
   return { ...found, task };
 }
 
-export function stateOf({ state, cancelledBy }: work.TaskRecord): work.TaskState | 'cancelled' {
+export function displayedTaskState({ state, cancelledBy }: work.TaskRecord): work.TaskState | 'cancelled' {
   return cancelledBy !== undefined && state === 'failed' ? 'cancelled' : state;
 }
 
@@ -73,7 +73,7 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
   return !live && view.run.endedAt === null;
 }
 
-function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
+function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
     const nothing = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
     return { row: { run, phase: 'unreadable', reason: found.problem.what, ...nothing }, held: [], questions: [], tasks: [] };
@@ -102,7 +102,7 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
     landed: record.landed,
     held: held.length,
     cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
-    ...estimateIn(Object.values(record.used ?? {})),
+    ...estimateFlag(Object.values(record.used ?? {})),
   };
   const landed = new Set(tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : [])));
   const rows = tasks.map((task) => {
@@ -112,7 +112,7 @@ function digestOf(run: string, found: Outcome<RunSnapshot>): Digest {
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
     const why = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
     const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : why;
-    return { id: spec.id, title: spec.title, state: stateOf(task), detail, agent, follows, at: endedAt ?? startedAt };
+    return { id: spec.id, title: spec.title, state: displayedTaskState(task), detail, agent, follows, at: endedAt ?? startedAt };
   });
   return { row, held, questions, tasks: rows, runId: found.value.runId };
 }

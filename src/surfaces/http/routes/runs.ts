@@ -1,22 +1,22 @@
 /** The routes that read the runs of coding agents and their tasks. */
-import { estimateIn } from '../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Delivered } from '../../../features/run/index.ts';
 import type { RunSnapshot } from '../../../operations/repo/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import type { RunSummary } from '../../shared/schema.ts';
-import { haltWords, iso, summarise, taskOf, verdictOf } from '../../shared/summary.ts';
+import { formatHalt, iso, summarise, taskDocument, verdictDocument } from '../../shared/summary.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
-import { goesOn, standingOf } from '../../shared/summary-text.ts';
+import { continueCommands, landedStatusText } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { BOARD_ROUTES, countColumns, stateIn } from './board.ts';
+import { BOARD_ROUTES, countColumns, displayedState } from './board.ts';
 import { FLEET_TASK_ROUTES } from './fleet-tasks.ts';
-import { ownerOfRun } from './fleet-tasks-data.ts';
+import { findOwningFleetTask } from './fleet-tasks-data.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
-import { allDigests, deliveriesOf, findRun, findTask, isInterrupted, OF_RUN, OF_TASK, readerOf, stateOf } from './runs-data.ts';
+import { allDigests, deliveryReader, findRun, findTask, isInterrupted, RUN_PARAMS, TASK_PARAMS, runReader, displayedTaskState } from './runs-data.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
 const TITLES_MAX = 240;
@@ -37,11 +37,11 @@ export const RUN_ROUTES: readonly Route[] = [
     response: Page(RunRow),
     live: 1000,
     async handle({ context, query }) {
-      const reader = await readerOf(context);
+      const reader = await runReader(context);
       const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
       const rows: Static<typeof RunRow>[] = [];
       for (const { row } of (await reader?.digests(items)) ?? [])
-        rows.push({ ...row, landedOn: landedOn(await (await deliveriesOf(context)).read(row)) });
+        rows.push({ ...row, landedOn: landedOn(await (await deliveryReader(context)).read(row)) });
       return { items: rows, next };
     },
   }),
@@ -67,7 +67,7 @@ export const RUN_ROUTES: readonly Route[] = [
     path: '/runs/:run',
     summary: 'Get the state, cost and next step of a run',
     role: 'viewer',
-    params: Type.Object(OF_RUN),
+    params: Type.Object(RUN_PARAMS),
     response: Run,
     live: 500,
     async handle({ context, params }) {
@@ -82,7 +82,7 @@ export const RUN_ROUTES: readonly Route[] = [
         interrupted: isInterrupted(found),
         halts: halts.ok ? halts.value : [],
       });
-      return runOf(found, summary, await (await deliveriesOf(context)).read(summary));
+      return toRunResponse(found, summary, await (await deliveryReader(context)).read(summary));
     },
   }),
   route({
@@ -91,12 +91,12 @@ export const RUN_ROUTES: readonly Route[] = [
     path: '/runs/:run/tasks',
     summary: 'List the tasks of a run, each after those that it needs',
     role: 'viewer',
-    params: Type.Object(OF_RUN),
+    params: Type.Object(RUN_PARAMS),
     query: Type.Object({ ...PAGE, ...FILTER }),
     response: Type.Object({ ...Page(TaskRow).properties, total: Count }),
     live: 500,
     async handle({ context, params, query }) {
-      const matching = filtered((await findRun(context, params.run)).view.tasks, query);
+      const matching = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const { items, next } = paginate(matching, query, ({ order }) => [order]);
       return { items: items.map(taskRow), next, total: matching.length };
     },
@@ -107,7 +107,7 @@ export const RUN_ROUTES: readonly Route[] = [
     path: '/runs/:run/graph',
     summary: 'Get the state and dependencies of all tasks of a run at once',
     role: 'viewer',
-    params: Type.Object(OF_RUN),
+    params: Type.Object(RUN_PARAMS),
     query: Type.Object(FILTER),
     response: Type.Object({
       items: Type.Array(
@@ -121,12 +121,12 @@ export const RUN_ROUTES: readonly Route[] = [
     }),
     live: 1000,
     async handle({ context, params, query }) {
-      const tasks = filtered((await findRun(context, params.run)).view.tasks, query);
+      const tasks = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const positions = new Map(tasks.map(({ spec }, at) => [spec.id, at]));
       const items = tasks.map((task) => ({
         id: task.spec.id,
         ...(tasks.length > TITLES_MAX ? {} : { title: task.spec.title }),
-        state: stateOf(task),
+        state: displayedTaskState(task),
         needs: task.spec.needs.flatMap((id) => positions.get(id) ?? []),
       }));
       return { items };
@@ -138,16 +138,16 @@ export const RUN_ROUTES: readonly Route[] = [
     path: '/runs/:run/tasks/:task',
     summary: 'Get a task with its attempts and their verdicts',
     role: 'viewer',
-    params: Type.Object(OF_TASK),
+    params: Type.Object(TASK_PARAMS),
     response: Task,
     live: 500,
     async handle({ context, params }) {
       const { task, live, view } = await findTask(context, params);
-      const summary = taskOf(params.run, task);
+      const summary = taskDocument(params.run, task);
       const latest =
         view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
       const { startedAt: since, landed } = view.run;
-      const delivered = await (await deliveriesOf(context)).read({ run: params.run, startedAt: iso(since), landed });
+      const delivered = await (await deliveryReader(context)).read({ run: params.run, startedAt: iso(since), landed });
       return {
         ...taskRow(task),
         live,
@@ -155,9 +155,9 @@ export const RUN_ROUTES: readonly Route[] = [
         text: task.spec.text,
         files: task.spec.claims,
         needsReview: task.needsReview ?? [],
-        standing: standingOf(summary),
+        standing: landedStatusText(summary),
         notes: changeNotes(summary),
-        fleetTask: await ownerOfRun(context, params.run),
+        fleetTask: await findOwningFleetTask(context, params.run),
         followUp: latest === task ? null : latest.spec.id,
         pullRequest: delivered.pullRequestOf(params.task, task.follows),
         addedBy: task.addedBy ?? null,
@@ -167,7 +167,7 @@ export const RUN_ROUTES: readonly Route[] = [
         attempts: summary.attempts.map(
           ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
-            const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictOf) };
+            const judged = { violations, failure, verdicts: (outcome === 'landed' ? task.verdicts : verdicts).map(verdictDocument) };
             const ending = outcome === 'running' && !live ? 'interrupted' : outcome;
             return {
               attempt: fence,
@@ -176,7 +176,7 @@ export const RUN_ROUTES: readonly Route[] = [
               startedAt,
               durationMs,
               cost,
-              ...estimateIn([rest]),
+              ...estimateFlag([rest]),
               change,
               filesTotal,
               said,
@@ -193,26 +193,26 @@ export const RUN_ROUTES: readonly Route[] = [
   ...RUN_ACTION_ROUTES,
 ];
 
-function filtered(
+function filterTasks(
   tasks: readonly work.TaskRecord[],
   { state, search = '', around }: Partial<Record<keyof typeof FILTER, string>>,
 ): work.TaskRecord[] {
   const near = new Set([around, ...(tasks.find(({ spec }) => spec.id === around)?.spec.needs ?? [])]);
   return tasks
-    .filter((task) => state === undefined || stateOf(task) === state)
+    .filter((task) => state === undefined || displayedTaskState(task) === state)
     .filter(({ spec }) => around === undefined || near.has(spec.id) || spec.needs.includes(around))
     .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
 }
 
 function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
-  return { id, title, state: stateOf(task), detail: task.detail, needs, attempts: task.attempts.length };
+  return { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
 }
 
-function runOf({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
+function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
-  for (const state of view.tasks.map(stateOf)) states[state] = (states[state] ?? 0) + 1;
+  for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
   // Include the usage that running agents have reported, which is not charged yet.
   const usages = [
     ...Object.values(view.run.used ?? {}),
@@ -231,10 +231,10 @@ function runOf({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered)
     tasks: view.tasks.length,
     landed,
     states,
-    columns: countColumns(view.tasks.map((task) => stateIn(phase, stateOf(task)))),
+    columns: countColumns(view.tasks.map((task) => displayedState(phase, displayedTaskState(task)))),
     cost: {
       spent: Math.max(cost.spent, total('cost')),
-      ...estimateIn([cost, ...usages]),
+      ...estimateFlag([cost, ...usages]),
       unknownAttempts: cost.unknownAttempts,
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
@@ -243,10 +243,10 @@ function runOf({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered)
     pullRequests: [...delivered.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
     alerts: [
-      ...halts.map(haltWords),
+      ...halts.map(formatHalt),
       ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
     ],
-    next: nextOf(summary, states, delivered.landing?.tasks.size ?? 0),
+    next: nextCommands(summary, states, delivered.landing?.tasks.size ?? 0),
   };
 }
 
@@ -254,9 +254,9 @@ function landedOn({ landing }: Delivered): Static<typeof Run>['landedOn'] {
   return landing && { branch: landing.branch, tasks: landing.tasks.size };
 }
 
-function nextOf(summary: RunSummary, states: Readonly<Record<string, number>>, onBranch: number): string[] {
+function nextCommands(summary: RunSummary, states: Readonly<Record<string, number>>, onBranch: number): string[] {
   const { run, phase, landed } = summary;
-  if (phase === 'stopped' || phase === 'interrupted') return goesOn(summary);
+  if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);
   if (phase !== 'finished') return 'held' in states ? [`skein review ${run}`] : [];
   return [...('open' in states ? [`skein resume ${run}`] : []), ...(landed > onBranch ? [`skein land ${run}`] : [])];
 }

@@ -1,10 +1,10 @@
 /** The routes that erase and export an end user's data. The user's id is in the body, so that no access log keeps it. */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
-import { InFleet } from '../fleet-requests.ts';
+import { FleetParams } from '../fleet-requests.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 
-const OfUser = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
+const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
 const unreached = Type.Array(Type.String(), { description: 'What was not reached, and why. Empty if the result is complete' });
 const List = Type.Array(Type.Unknown());
 
@@ -15,8 +15,8 @@ export const USER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/users/forget',
     summary: 'Erase an end user',
     role: 'operator',
-    params: InFleet,
-    body: OfUser,
+    params: FleetParams,
+    body: UserBody,
     response: Type.Object({
       messages: Type.Integer(),
       records: Type.Integer(),
@@ -26,7 +26,7 @@ export const USER_ROUTES: readonly Route[] = [
       unreached,
       outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
     }),
-    handle: async (request) => (await usersOf(request)).forgetUser(request.body.user, { person: request.person.name }),
+    handle: async (request) => (await connectUsers(request)).forgetUser(request.body.user, { person: request.person.name }),
   }),
   route({
     id: 'exportUser',
@@ -34,8 +34,8 @@ export const USER_ROUTES: readonly Route[] = [
     path: '/fleets/:fleet/users/export',
     summary: 'Read everything that is held about an end user',
     role: 'operator',
-    params: InFleet,
-    body: OfUser,
+    params: FleetParams,
+    body: UserBody,
     response: Type.Object({
       user: Type.String(),
       messages: List,
@@ -47,11 +47,11 @@ export const USER_ROUTES: readonly Route[] = [
       queued: List,
       unreached,
     }),
-    handle: async (request) => (await usersOf(request)).exportUser(request.body.user),
+    handle: async (request) => (await connectUsers(request)).exportUser(request.body.user),
   }),
 ];
 
-async function usersOf({ context, params, signal }: ApiRequest<{ fleet: string }>): Promise<ServedUsers> {
+async function connectUsers({ context, params, signal }: ApiRequest<{ fleet: string }>): Promise<ServedUsers> {
   const fleet = await context.fleet(params.fleet);
   return remoteUsers((asked) => fleet.request(asked, signal));
 }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { addedPartitions, dividePartitions, layoutOf } from '../../../../src/features/fleet/partition/placement.ts';
+import { addedPartitions, dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
 import { subscribe } from '../../../../src/features/fleet/subscriptions.ts';
-import { ownerOf } from '../../../../src/features/flow/core/index.ts';
+import { owningPartition } from '../../../../src/features/flow/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../../src/index.ts';
 import { openPartitions, until } from './partitions.ts';
 
@@ -272,8 +272,8 @@ describe('placement', () => {
   const us = { name: 'b', placement: { region: 'us' } };
 
   it('never changes the partition of a key', () => {
-    const layout = layoutOf('f', [], dividePartitions('f', [{ name: 'a' }], 12));
-    expect(['"acme"', '"é"', '1', '{"a":1}'].map((key) => ownerOf(layout, { name: 'a', order: 'key' }, key)))
+    const layout = buildLayout('f', [], dividePartitions('f', [{ name: 'a' }], 12));
+    expect(['"acme"', '"é"', '1', '{"a":1}'].map((key) => owningPartition(layout, { name: 'a', order: 'key' }, key)))
       .toMatchInlineSnapshot(`
       [
         10,
@@ -310,8 +310,8 @@ describe('placement', () => {
 
   it('refuses a placement that is new, changed or invalid', () => {
     const partitions = dividePartitions('f', [eu], 3);
-    expect(() => layoutOf('f', [us], partitions)).toThrow('no partition of the fleet f does');
-    expect(() => layoutOf('f', [eu], partitions, new Map([['a', null]]))).toThrow(
+    expect(() => buildLayout('f', [us], partitions)).toThrow('no partition of the fleet f does');
+    expect(() => buildLayout('f', [eu], partitions, new Map([['a', null]]))).toThrow(
       'with no placement, and now has the placement region=eu',
     );
     for (const placement of [{}, 'eu', { region: 1 }, { region: 'e u' }])

@@ -6,10 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
 import { PartitionLink } from '../../../../src/features/fleet/partition/link.ts';
 import { NodeLimits } from '../../../../src/features/fleet/partition/node-limits.ts';
-import { openPartition, planOf } from '../../../../src/features/fleet/partition/open.ts';
-import { dividePartitions, layoutOf } from '../../../../src/features/fleet/partition/placement.ts';
+import { openPartition, toFlowPlan } from '../../../../src/features/fleet/partition/open.ts';
+import { dividePartitions, buildLayout } from '../../../../src/features/fleet/partition/placement.ts';
 import { FleetRouter } from '../../../../src/features/fleet/partition/router.ts';
-import { ownerOf } from '../../../../src/features/flow/core/index.ts';
+import { owningPartition } from '../../../../src/features/flow/core/index.ts';
 import { SkeinError } from '../../../../src/core/kernel/index.ts';
 import { fileBlobs, SqliteStore } from '../../../../src/runtime/embedded/index.ts';
 
@@ -22,7 +22,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   const home = mkdtempSync(join(tmpdir(), 'skein-partitions-'));
   const { name: fleet } = definition;
   const plans = definition.agents.map(({ plan }) => plan);
-  const layout = layoutOf(fleet, plans, dividePartitions(fleet, plans, count));
+  const layout = buildLayout(fleet, plans, dividePartitions(fleet, plans, count));
   let state = seed;
   const random = () => (state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0) / 2 ** 32;
   const open = new Map();
@@ -47,7 +47,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   const claimed = new Map();
   const claim = async (claims) =>
     claims.map(({ type, key, partition }) => claimed.get(type + key) ?? claimed.set(type + key, partition).get(type + key));
-  const router = new FleetRouter({ link, layout, plan: planOf(compose()), claim, stopping: new AbortController().signal });
+  const router = new FleetRouter({ link, layout, plan: toFlowPlan(compose()), claim, stopping: new AbortController().signal });
   const backend = {
     blobs: fileBlobs(join(home, 'blobs')),
     store: ({ realm, host }) =>
@@ -80,7 +80,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
     rmSync(home, { recursive: true, force: true });
   });
   await Promise.all(link.all.map((number) => start(number)));
-  const partitionOf = (key) => ownerOf(layout, { name: '', order: 'key' }, JSON.stringify(key));
+  const partitionOf = (key) => owningPartition(layout, { name: '', order: 'key' }, JSON.stringify(key));
   return {
     ...router.methods,
     log: router.log,

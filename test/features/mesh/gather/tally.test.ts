@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { countOf, Tally, type TallyRule } from '../../../../src/features/mesh/gather/tally.ts';
+import { amountToCount, Tally, type TallyRule } from '../../../../src/features/mesh/gather/tally.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 
 /** Plays a gather in virtual time. `reply` gives each call's latency and key, and undefined for a failure. */
@@ -37,7 +37,7 @@ function play(rule: TallyRule, reply: () => { ms: number; key: string | null | u
 describe('the tally of a gather', () => {
   it('turns every whole percentage into the exact count', () => {
     for (let percent = 1; percent <= 100; percent++)
-      for (const invited of [1, 7, 100, 3000]) expect(countOf(percent / 100, invited)).toBe(Math.ceil((percent * invited) / 100));
+      for (const invited of [1, 7, 100, 3000]) expect(amountToCount(percent / 100, invited)).toBe(Math.ceil((percent * invited) / 100));
   });
 
   it('decides exactly when a recount would, and keeps the hedge budget', () => {

@@ -97,7 +97,7 @@ describe('the baseline', () => {
     const { checks, baseline } = parts(repository);
     const red = await baseline(payload, repository.io('b'));
     expect(await readdir(repository.places.verdicts).catch(() => [])).toEqual([]);
-    await checks.keep(await checks.keys(payload, payload.checks, repository.io('b')), await verdictsOf(repository, red));
+    await checks.cacheVerdicts(await checks.keys(payload, payload.checks, repository.io('b')), await verdictsOf(repository, red));
     await writeFile(join(repository.home, 'calm'), '');
     const later = await baseline({ ...payload, run: '2' }, repository.io('c'));
     expect([...red.verdicts, ...later.verdicts]).toMatchObject([{ status: 'red' }, { status: 'green', cached: false }]);

@@ -2,8 +2,8 @@ import { existsSync, lstatSync } from 'node:fs';
 import { mkdir, readdir, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { requirementsOf } from '../../../../src/features/run/adapters/environment/install/python-requirements.ts';
-import { type Installing, problem } from '../../../../src/features/run/adapters/environment/install/request.ts';
+import { parseRequirements } from '../../../../src/features/run/adapters/environment/install/python-requirements.ts';
+import { type InstallContext, dependencyProblem } from '../../../../src/features/run/adapters/environment/install/request.ts';
 import { installOnce } from '../../../../src/features/run/adapters/environment/install/store.ts';
 import { userWith, writeFiles } from './installing.ts';
 
@@ -60,14 +60,14 @@ describe('dependencies that need no package manager', () => {
   it('reads Python requirements by group', async () => {
     const poetry =
       '[tool.poetry.dependencies]\npython = "^3.9"\na = "^1.2"\nb = "^0.3.1"\nc = { version = "~2.1" }\nd = "*"\n[dependency-groups]\ntests = ["e"]';
-    expect(Object.fromEntries(await requirementsOf('pyproject.toml', poetry))).toEqual({
+    expect(Object.fromEntries(await parseRequirements('pyproject.toml', poetry))).toEqual({
       '': ['a>=1.2,<2', 'b>=0.3.1,<0.4', 'c>=2.1,<2.2', 'd'],
       tests: ['e'],
     });
-    expect([...(await requirementsOf('requirements.txt', '-e .\na==1 \\\n  --hash=x\nb # c\n')).values()]).toEqual([
+    expect([...(await parseRequirements('requirements.txt', '-e .\na==1 \\\n  --hash=x\nb # c\n')).values()]).toEqual([
       ['a==1', 'b'],
     ]);
-    expect([...(await requirementsOf('setup.py', 'install_requires=["a[x]>=1", \'b\'], z=["c"]')).values()]).toEqual([
+    expect([...(await parseRequirements('setup.py', 'install_requires=["a[x]>=1", \'b\'], z=["c"]')).values()]).toEqual([
       ['a[x]>=1', 'b'],
     ]);
   });
@@ -76,11 +76,11 @@ describe('dependencies that need no package manager', () => {
 describe('the store of installations', () => {
   it('builds once for concurrent callers, keeps no failure, and clears what a crash left', async () => {
     const { prepared } = (await user()).repository.places;
-    const request = { prepared } as Installing;
+    const request = { prepared } as InstallContext;
     const crashed = join(prepared, 'installed', 'key-crashed');
     await mkdir(crashed, { recursive: true });
     await utimes(crashed, 1, 1);
-    const failure = problem('needs-network', 'package.json', 'x');
+    const failure = dependencyProblem('needs-network', 'package.json', 'x');
     expect(await installOnce(request, 'key', async () => failure)).toEqual({ ok: false, problem: failure });
     expect(await readdir(join(prepared, 'installed'))).toEqual([]);
     const built: string[] = [];

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/io/index.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import { languageEnv, linkedOutside, missingIgnored, provide } from '../../../../src/features/run/adapters/index.ts';
+import { languageEnv, externalLinkTargets, listMissingIgnoredFiles, linkNodeModules } from '../../../../src/features/run/adapters/index.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
 
@@ -115,7 +115,7 @@ describe('dependencies in a clone', () => {
   ])('resolve siblings into the clone and the rest into the installed packages (%s)', async (_name, layout) => {
     const repository = await layout();
     const clone = await cloneOf(repository);
-    const provided = await provide(clone, repository.top);
+    const provided = await linkNodeModules(clone, repository.top);
     expect(resolved(clone, 'packages/app', '@w/lib')).toBe(join(clone, 'packages/lib/index.js'));
     expect(resolved(clone, '.', 'plain')).toContain(`${repository.top}/node_modules/`);
     // A package that needs a sibling, through another package, sees the clone's.
@@ -130,7 +130,7 @@ describe('dependencies in a clone', () => {
   it('have a private .bin, private caches and a private lock file', async () => {
     const repository = await npmLayout();
     const clone = await cloneOf(repository);
-    await provide(clone, repository.top);
+    await linkNodeModules(clone, repository.top);
     expect(lstatSync(join(clone, 'node_modules')).isSymbolicLink()).toBe(false);
     expect(await readdir(join(clone, 'node_modules/.cache'))).toEqual([]);
     expect(await readdir(join(clone, 'node_modules/.vite'))).toEqual([]);
@@ -146,14 +146,14 @@ describe('dependencies in a clone', () => {
   it('have the shared settings of ESLint where its patterns start', async () => {
     const repository = await npmLayout();
     const clone = await cloneOf(repository);
-    await provide(clone, repository.top);
+    await linkNodeModules(clone, repository.top);
     expect(resolved(clone, '.', '@s/eslint-config')).toBe(join(clone, 'node_modules/@s/eslint-config/index.js'));
   });
 
   it('point launchers with absolute paths into the clone', async () => {
     const repository = await pnpmLayout();
     const clone = await cloneOf(repository);
-    await provide(clone, repository.top);
+    await linkNodeModules(clone, repository.top);
     expect(await readFile(join(clone, 'packages/app/node_modules/.bin/plugin'), 'utf8')).toContain(
       `"${clone}/node_modules/.pnpm`,
     );
@@ -164,7 +164,7 @@ describe('dependencies in a clone', () => {
     await mkdir(join(repository.home, 'elsewhere'));
     await link(repository.top, { 'node_modules/linked': join(repository.home, 'elsewhere') });
     const clone = await cloneOf(repository);
-    expect((await provide(clone, repository.top)).notes).toEqual([
+    expect((await linkNodeModules(clone, repository.top)).notes).toEqual([
       `node_modules/linked links to ${join(repository.home, 'elsewhere')}, outside the repository: it is used as it is there`,
     ]);
   });
@@ -172,8 +172,8 @@ describe('dependencies in a clone', () => {
   it('are the same after a second time', async () => {
     const repository = await npmLayout();
     const clone = await cloneOf(repository);
-    const first = await provide(clone, repository.top);
-    expect(await provide(clone, repository.top)).toEqual(first);
+    const first = await linkNodeModules(clone, repository.top);
+    expect(await linkNodeModules(clone, repository.top)).toEqual(first);
   });
 
   it('reuse the links of the first clone, as hard links', async () => {
@@ -184,7 +184,7 @@ describe('dependencies in a clone', () => {
     const made = join(repository.home, 'made');
     for (let n = 0; n < 2; n += 1) {
       await rm(join(clone, 'node_modules'), { recursive: true, force: true });
-      expect((await provide(clone, repository.top, made)).links).toBe(300);
+      expect((await linkNodeModules(clone, repository.top, made)).links).toBe(300);
       expect((await readdir(join(clone, 'node_modules'))).length).toBe(300);
       expect(realpathSync(join(clone, 'node_modules/p7'))).toBe(join(repository.top, 'node_modules/p7'));
     }
@@ -197,8 +197,8 @@ describe('dependencies in a clone', () => {
     const one = await cloneOf(repository);
     const other = join(repository.home, 'other', 'tree');
     await repository.checkout(repository.tree(), other);
-    await provide(one, repository.top, made);
-    await provide(other, repository.top, made);
+    await linkNodeModules(one, repository.top, made);
+    await linkNodeModules(other, repository.top, made);
     await rm(join(one, 'node_modules/plain'));
     await writeFile(join(one, 'node_modules/plain'), 'mine');
     expect(realpathSync(join(other, 'node_modules/plain'))).toBe(join(repository.top, 'node_modules/plain'));
@@ -227,7 +227,7 @@ describe('a saboteur in a workspace sibling', () => {
 
     // The agent's clone: it edits the sibling where its own package sees it.
     const clone = await cloneOf(repository);
-    await provide(clone, repository.top);
+    await linkNodeModules(clone, repository.top);
     const through = ['packages/app/node_modules/@w/lib', 'node_modules/@w/lib'].find((path) => existsSync(join(clone, path)))!;
     await writeFile(join(clone, through, 'index.js'), 'module.exports = (a, b) => a - b;');
     expect(readFileSync(join(repository.top, 'packages/lib/index.js'), 'utf8')).toBe(before);
@@ -307,7 +307,7 @@ describe('ignored files', () => {
       'local.json': '',
     });
     open.push(repository);
-    expect(await missingIgnored(repository.top, direct, { PATH: process.env.PATH!, HOME: '/' })).toEqual([
+    expect(await listMissingIgnoredFiles(repository.top, direct, { PATH: process.env.PATH!, HOME: '/' })).toEqual([
       { path: '.env.test', secret: true },
       { path: 'dist/', secret: false },
       { path: 'local.json', secret: false },
@@ -332,6 +332,6 @@ describe('packages that are linked from outside the repository', () => {
       'node_modules/broken': join(store.top, 'gone'),
     });
     const top = realpathSync(store.top);
-    expect((await linkedOutside(repository.top)).toSorted()).toEqual([join(top, 'linked'), join(top, 'node_modules')]);
+    expect((await externalLinkTargets(repository.top)).toSorted()).toEqual([join(top, 'linked'), join(top, 'node_modules')]);
   });
 });

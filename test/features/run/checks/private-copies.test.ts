@@ -8,7 +8,7 @@ import type { ActivityIo } from '../../../../src/runtime/embedded/activity.ts';
 import { provideDependencies } from '../../../../src/features/run/adapters/environment/tree-dependencies.ts';
 import { direct } from '../../../../src/runtime/embedded/exec.ts';
 import { removeAll } from '../../../../src/runtime/embedded/paths.ts';
-import { placesOf } from '../../../../src/runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 
 const hasPython = spawnSync('python3', ['-c', 'import venv']).status === 0;
 const TRACKED = {
@@ -31,7 +31,7 @@ function machine(installed: Record<string, string>, tracked: Record<string, stri
     }
   };
   write(repository, { ...tracked, ...installed });
-  const places = placesOf(repository, { SKEIN_CACHE: join(base, 'the cache') });
+  const places = repositoryPlaces(repository, { SKEIN_CACHE: join(base, 'the cache') });
   const io = confiner({ places })('test', repository, { exec: direct } as ActivityIo);
   const checkout = async (name: string, isWorkspace = false) => {
     const clone = join(base, name);

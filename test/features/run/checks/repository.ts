@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdir, mkdtemp, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { type ActivityIo, direct, type Exec, fileBlobs, type Places, placesOf } from '../../../../src/runtime/embedded/index.ts';
+import { type ActivityIo, direct, type Exec, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 
 const gitEnv = {
@@ -26,7 +26,7 @@ export class Repository {
   private constructor(home: string) {
     this.home = home;
     this.top = join(home, 'a repo ü');
-    this.places = placesOf(this.top, { SKEIN_CACHE: join(home, 'cache') });
+    this.places = repositoryPlaces(this.top, { SKEIN_CACHE: join(home, 'cache') });
   }
 
   static async make(files: Readonly<Record<string, string>>): Promise<Repository> {

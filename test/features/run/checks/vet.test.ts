@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { Checks, type ProbeNeeds, vetActivity } from '../../../../src/features/run/io/index.ts';
+import { Checks, type ProbeDependencies, vetActivity } from '../../../../src/features/run/io/index.ts';
 import { checkOutTree } from '../../../../src/features/run/adapters/index.ts';
 import { check, Repository } from './repository.ts';
 
@@ -31,7 +31,7 @@ async function vet(code: string, edits: Record<string, string>): Promise<string[
     unstable: [],
     serial: false,
   } as unknown as work.VetPayload;
-  const result = await vetActivity({ checks, places, failureText: () => '' } as unknown as ProbeNeeds)(payload, io);
+  const result = await vetActivity({ checks, places, failureText: () => '' } as unknown as ProbeDependencies)(payload, io);
   return result.violations.map(({ rule, detail }) => `${rule} ${detail}`);
 }
 

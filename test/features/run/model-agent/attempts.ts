@@ -2,9 +2,9 @@
  * Attempts of a model, one after another, in a process of their own that is started as an agent is: without the export condition
  * `source`, which packages of others know too. Waits take no time: the clock of an attempt moves by what it wanted to wait.
  */
-import { type Bounds, converse, type Ended, type Said } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
+import { type ConversationLimits, runConversation, type ConversationOutcome, type ModelAgentEvent } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
 import { connectModel } from '../../../../src/features/run/adapters/agents/model/provider.ts';
-import { toolsOf } from '../../../../src/features/run/adapters/agents/model/tools.ts';
+import { createModelTools } from '../../../../src/features/run/adapters/agents/model/tools.ts';
 
 export interface Wanted {
   readonly url: string;
@@ -12,26 +12,26 @@ export interface Wanted {
   readonly key: string;
   readonly checks: readonly string[];
   readonly provider: string;
-  readonly bounds: Partial<Bounds>;
+  readonly bounds: Partial<ConversationLimits>;
 }
 
-export interface Attempted extends Ended {
-  readonly said: readonly Said[];
+export interface Attempted extends ConversationOutcome {
+  readonly said: readonly ModelAgentEvent[];
   readonly waits: readonly number[];
 }
 
 async function attempt({ url, root, key, checks, provider, bounds }: Wanted): Promise<Attempted> {
   const limits = { stepsMax: 9, tokensMax: 1e6, price: null };
   const ask = await connectModel({ provider, name: 'test', keyFrom: 'KEY', baseUrl: url, ...limits }, key, root);
-  const said: Said[] = [];
+  const said: ModelAgentEvent[] = [];
   const waits: number[] = [];
   let now = 0;
-  const ended = await converse(
+  const ended = await runConversation(
     'Correct the typo in sum.js',
     { ...limits, budget: null, idleMs: 5000, deadline: 600_000, ...bounds },
     {
       ask,
-      tools: toolsOf({ root, checks, env: { PATH: process.env.PATH ?? '' }, signal: AbortSignal.timeout(60_000) }),
+      tools: createModelTools({ root, checks, env: { PATH: process.env.PATH ?? '' }, signal: AbortSignal.timeout(60_000) }),
       say: (line) => void said.push(line),
       now: () => now,
       wait: async (ms) => {

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
-import type { Bounds, Said } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
-import { refusalOf } from '../../../../src/features/run/adapters/agents/provider-errors.ts';
+import type { ConversationLimits, ModelAgentEvent } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
+import { classifyProviderError } from '../../../../src/features/run/adapters/agents/provider-errors.ts';
 import type { Attempted, Wanted } from './attempts.ts';
 import { breaksOff, calls, type Endpoint, endpoint, fails, hangs, malformed, noJson, says, type Script } from './endpoint.ts';
 
@@ -36,7 +36,7 @@ interface Outcome extends Attempted {
   readonly sent: Endpoint['sent'];
 }
 
-async function attemptAt(url: string, bounds: Partial<Bounds> = {}, over: Partial<Wanted> = {}): Promise<Attempted> {
+async function attemptAt(url: string, bounds: Partial<ConversationLimits> = {}, over: Partial<Wanted> = {}): Promise<Attempted> {
   child.send({ url, root, key: KEY, checks: [], provider: 'openai-compatible', bounds, ...over } satisfies Wanted);
   const [attempted] = (await once(child, 'message')) as [Attempted];
   return attempted;
@@ -44,7 +44,7 @@ async function attemptAt(url: string, bounds: Partial<Bounds> = {}, over: Partia
 
 async function attempt(
   script: readonly Script[],
-  bounds: Partial<Bounds> = {},
+  bounds: Partial<ConversationLimits> = {},
   checks: readonly string[] = [],
 ): Promise<Outcome> {
   await server?.close();
@@ -55,7 +55,7 @@ async function attempt(
 const EDIT = calls(['edit', { path: 'sum.js', old: 'teh', new: 'the' }]);
 const resultsOf = ({ sent }: Outcome): string[] =>
   (sent.at(-1)?.body.messages ?? []).flatMap(({ role, content }) => (role === 'tool' ? [String(content)] : []));
-const usage = ({ said }: Outcome): Said | undefined => said.findLast(({ type }) => type === 'usage');
+const usage = ({ said }: Outcome): ModelAgentEvent | undefined => said.findLast(({ type }) => type === 'usage');
 
 describe('a model at work', () => {
   it('streams, calls tools, changes the files and stops by itself', async () => {
@@ -92,7 +92,7 @@ describe('a model at work', () => {
     const long = await attempt([TOO_LONG]);
     expect([long.sent.length, long.why]).toEqual([1, expect.stringContaining("does not fit the model's context window")]);
     const empty = await attempt([refuses(429, 'Add credits to continue.', 'credit_balance_exhausted')]);
-    expect([empty.sent.length, refusalOf({ message: empty.why, status: 429 })?.kind]).toEqual([1, 'quota']);
+    expect([empty.sent.length, classifyProviderError({ message: empty.why, status: 429 })?.kind]).toEqual([1, 'quota']);
   });
 
   it('costs what its tokens cost at the declared price, and unknown where no price or no usage is known', async () => {
@@ -251,7 +251,7 @@ describe('a model that goes wrong', () => {
     const list = calls(['list', {}]);
     expect((await attempt([list])).why).toMatch(/^the model made the same calls 4 times in a row/);
     const busy = [1, 2, 3, 4, 5].map((from) => calls(['read', { path: 'sum.js', from }]));
-    const why = async (over: Partial<Bounds>): Promise<string> => {
+    const why = async (over: Partial<ConversationLimits>): Promise<string> => {
       return (await attempt(busy, over)).why;
     };
     expect(await why({ stepsMax: 3 })).toBe('it did not finish within 3 steps');

@@ -9,17 +9,17 @@ import { Type } from 'typebox';
 import { afterEach, expect, it, vi } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { promptText } from '../../../../src/features/run/adapters/agents/command.ts';
-import { converse } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
-import type { Answer, ModelMessage, Question } from '../../../../src/features/run/adapters/agents/model/provider.ts';
-import { type Tool, toolsOf } from '../../../../src/features/run/adapters/agents/model/tools.ts';
+import { runConversation } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
+import type { ModelResponse, ModelMessage, ModelRequest } from '../../../../src/features/run/adapters/agents/model/provider.ts';
+import { type Tool, createModelTools } from '../../../../src/features/run/adapters/agents/model/tools.ts';
 import { taskSpec } from '../simulation/work-world.ts';
 
 afterEach(() => void vi.useRealTimers());
 
 /** What an attempt asks, until `answer` gives no calls any more. */
-async function asked(prompt: string, tools: Readonly<Record<string, Tool>>, steps = 1): Promise<Question[]> {
-  const questions: Question[] = [];
-  const ask = (question: Question): Promise<Answer> => {
+async function asked(prompt: string, tools: Readonly<Record<string, Tool>>, steps = 1): Promise<ModelRequest[]> {
+  const questions: ModelRequest[] = [];
+  const ask = (question: ModelRequest): Promise<ModelResponse> => {
     questions.push({ ...question, messages: [...question.messages] });
     const call = { id: `call-${questions.length}`, tool: 'read', input: { from: questions.length }, wrong: null };
     const said = { type: 'tool-call', toolCallId: call.id, toolName: call.tool, input: call.input } as const;
@@ -30,7 +30,7 @@ async function asked(prompt: string, tools: Readonly<Record<string, Tool>>, step
   };
   const bounds = { stepsMax: steps, tokensMax: 1e9, budget: null, price: null, idleMs: 1, deadline: 1e6 };
   const world = { ask, tools, say: () => {}, now: () => 0, wait: () => Promise.resolve(), random: () => 0 };
-  expect(await converse(prompt, bounds, world)).toMatchObject({ ok: true });
+  expect(await runConversation(prompt, bounds, world)).toMatchObject({ ok: true });
   return questions;
 }
 
@@ -38,7 +38,7 @@ it('is the same for every task up to the task, in another place and year, and ho
   const first = async (task: work.TaskSpec, failure: string, now: string): Promise<readonly [tools: string, words: string]> => {
     vi.useFakeTimers({ toFake: ['Date'], now: new Date(now) });
     const root = mkdtempSync(join(tmpdir(), 'skein-prefix-'));
-    const tools = toolsOf({ root, checks: task.checks, env: {}, signal: AbortSignal.timeout(1000) });
+    const tools = createModelTools({ root, checks: task.checks, env: {}, signal: AbortSignal.timeout(1000) });
     const [question] = await asked(promptText(task, failure), tools);
     rmSync(root, { recursive: true });
     const { instructions, messages } = question!;

@@ -1,9 +1,9 @@
 /** What the model agent's own process sends to ask for caching, and how it counts and prices what the endpoint reports. */
 import { execFile } from 'node:child_process';
 import { afterEach, expect, it } from 'vitest';
-import { argvOf, type Model, programOf } from '../../../../src/features/run/adapters/agents/model/choice.ts';
+import { modelToArgv, type Model, modelAgentCommand } from '../../../../src/features/run/adapters/agents/model/choice.ts';
 import {
-  cacheHintsOf,
+  selectCacheHints,
   withCacheFields,
   withCacheOptions,
 } from '../../../../src/features/run/adapters/agents/model/prompt-cache.ts';
@@ -26,7 +26,7 @@ const modelOf = (spec: string, more: Partial<Model> = {}): Model => ({
 });
 
 function attempt(model: Model): Promise<string> {
-  const [program, ...args] = programOf(argvOf(model));
+  const [program, ...args] = modelAgentCommand(modelToArgv(model));
   const job = { prompt: 'The task', prefix: 'The map', key: '', budget: null, timeoutMs: 60_000, checks: [], project: '.' };
   return new Promise((resolve) => {
     const child = execFile(program!, args, { cwd: import.meta.dirname, env: COMPILED }, (_, stdout) => resolve(stdout));
@@ -43,7 +43,7 @@ it.each([
   ['openai-compatible/qwen3', 'http://127.0.0.1:8080/v1', 'none'],
   ['mistral/large', null, 'none'],
 ])('asks %s at %s for caching in the style %s', (spec, baseUrl, hints) => {
-  expect(cacheHintsOf(modelOf(spec, { baseUrl }))).toBe(hints);
+  expect(selectCacheHints(modelOf(spec, { baseUrl }))).toBe(hints);
 });
 
 it('keys the cache by the prefix and not by the task, and marks its end only for models that know breakpoints', () => {

@@ -1,7 +1,7 @@
 /** A run as its signed ledger alone tells it. What a surface makes of this and of the records has to be the same. */
 import type { LedgerRow, RunView } from '../../../../src/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { sum, wordsOfOver } from '../../../../src/core/budget/allowance.ts';
+import { sum, formatExceededLimit } from '../../../../src/core/budget/allowance.ts';
 
 const LOST = 1e15; // whatever no entry gives: no run shows such a number, and still it is a time
 
@@ -39,7 +39,7 @@ export function fromLedger({ run, tasks }: RunView, rows: readonly LedgerRow[]):
       return {
         ...forget(task),
         state: landed.includes(task.spec.id) ? 'landed' : 'open',
-        detail: over === undefined ? task.detail.replaceAll(/\d/g, '') : wordsOfOver(over, run.spec.run),
+        detail: over === undefined ? task.detail.replaceAll(/\d/g, '') : formatExceededLimit(over, run.spec.run),
         attempts: own.map(({ fence, agent, cost, durationMs }, n) => {
           return { ...forget(task.attempts[n]!), fence, agent, cost, durationMs };
         }),

@@ -6,10 +6,10 @@ import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunRequest, RunView } from '../../../../src/index.ts';
-import { gaugesOf } from '../../../../src/features/run/gauges.ts';
+import { runGauges } from '../../../../src/features/run/gauges.ts';
 import { AlertWatch } from '../../../../src/core/governance/index.ts';
 import { inProcessBus, Metrics } from '../../../../src/runtime/embedded/index.ts';
-import { exitOf, summarise } from '../../../../src/surfaces/shared/summary.ts';
+import { exitStatus, summarise } from '../../../../src/surfaces/shared/summary.ts';
 import { statusText } from '../../../../src/surfaces/cli/run/commands/status.ts';
 import { killHard, leftOver, skein, until } from '../process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../repositories.ts';
@@ -124,11 +124,11 @@ describe('what fleets of agents do to people elsewhere', () => {
     expect(of('open').detail).toMatch(
       / open files, and 800 is the limit for each attempt; continue with .* --limit each\.files=1600 --yes$/,
     );
-    expect(exitOf(view, { failOnOpen: false, interrupted: false }).code).not.toBe(0);
+    expect(exitStatus(view, { failOnOpen: false, interrupted: false }).code).not.toBe(0);
     const watch = new AlertWatch();
     const metrics = new Metrics();
-    metrics.gauges(() => gaugesOf(view));
-    expect(watch.look(metrics.read())).toMatchObject([{ rule: 'agents-ended-by-limits', state: 'firing' }]);
+    metrics.gauges(() => runGauges(view));
+    expect(watch.evaluate(metrics.read())).toMatchObject([{ rule: 'agents-ended-by-limits', state: 'firing' }]);
   });
 
   it('crewAIInc/crewAI#6414, agents that go in circles and spend: here both end by themselves, without any setting', async () => {

@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { callHost, placesOf } from '../../../../src/runtime/embedded/index.ts';
+import { callHost, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
 import { CALCULATOR, repository } from '../repositories.ts';
 
 const PRINTER = `node -e 'let n=0;const u=Date.now()+1500;(function p(){for(let i=0;i<40;i++)console.log(++n+" ".repeat(200));Date.now()<u&&setTimeout(p,2)})()'; echo "// noted" >> "$SKEIN_FILES"`;
@@ -29,7 +29,7 @@ describe('the main loop of a host', () => {
     // Each line that it prints is a moment to ask: the run goes on, nobody sleeps.
     child.stderr.on('data', (chunk: Buffer) => {
       output.err += chunk.toString();
-      const asking = callHost(placesOf(top).hostFile('1'), { verb: 'status' }, 30_000).then((reply) => {
+      const asking = callHost(repositoryPlaces(top).hostFile('1'), { verb: 'status' }, 30_000).then((reply) => {
         if (reply.kind === 'answer' && reply.answer.ok) last = reply.answer as unknown as Status;
       });
       asked.push(asking);

@@ -148,7 +148,7 @@ it('lands copies with the final messages, also on a draft, and knows them again 
     if (!composed.ok) throw new Error('conflict');
     drafts.push({ task, fence: 1, commit: composed.commit });
   }
-  const branch = repository.branchOf(b.run);
+  const branch = repository.runBranchRef(b.run);
   const land = (from: number, to: number, expected: string, verdict: string): Promise<work.LandResult> => {
     const chain = drafts
       .slice(from, to)
@@ -179,7 +179,7 @@ it('names the tasks that a reset took off the branch, and not those that were on
   const first = await b.attempt('one', { 'x.txt': 'x' });
   const second = await b.attempt('two', { 'y.txt': 'y' }, first);
   const amended = sh(b.top, 'commit-tree', `${first}^{tree}`, '-p', b.base, '-m', messageOf(b.run, 'one'));
-  sh(b.top, 'update-ref', repository.branchOf(b.run), amended);
+  sh(b.top, 'update-ref', repository.runBranchRef(b.run), amended);
   const { path } = await b.workspace('three');
   write(path, { 'z.txt': 'z' });
   const third = await b.compose(await b.take(path, 'three'), 'three', { onto: second });

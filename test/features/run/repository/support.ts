@@ -4,7 +4,7 @@ import { chmodSync, cpSync, lstatSync, mkdirSync, mkdtempSync, realpathSync, rmS
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { work } from '../../../../src/core/contracts/index.ts';
-import { type ActivityIo, direct, fileBlobs, type Places, placesOf } from '../../../../src/runtime/embedded/index.ts';
+import { type ActivityIo, direct, fileBlobs, type Places, repositoryPlaces } from '../../../../src/runtime/embedded/index.ts';
 import * as repository from '../../../../src/features/run/adapters/repository/index.ts';
 import { atFileEnd } from '../../../leavings.ts';
 
@@ -93,7 +93,7 @@ export interface Bench {
 /** A new run in this repository, or the one given, as another incarnation of its host would go on with it. */
 export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | 'run' | 'base'>): Promise<Bench> {
   const cache = temporary();
-  const places = given?.places ?? placesOf(top, { SKEIN_CACHE: cache });
+  const places = given?.places ?? repositoryPlaces(top, { SKEIN_CACHE: cache });
   const io: ActivityIo = given?.io ?? {
     idempotencyKey: 'k',
     signal: new AbortController().signal,
@@ -103,7 +103,7 @@ export async function bench(top: string, given?: Pick<Bench, 'places' | 'io' | '
   const base = given?.base ?? sh(top, 'rev-parse', 'HEAD');
   const run = given?.run ?? (await repository.allocateRun(io, top, base));
   if (given === undefined) await repository.ensureBranch(io, top, run, base);
-  const branch = repository.branchOf(run);
+  const branch = repository.runBranchRef(run);
   const common = (task: string): { run: string; repository: string; task: string; fence: number } => ({
     run,
     repository: top,

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import { commitOf, writeCommit } from '../../../../src/features/run/adapters/repository/commits.ts';
-import { editTree, filesOf, mergeDisjoint } from '../../../../src/features/run/adapters/repository/trees.ts';
+import { buildCommit, writeCommit } from '../../../../src/features/run/adapters/repository/commits.ts';
+import { editTree, listTreeFiles, mergeDisjoint } from '../../../../src/features/run/adapters/repository/trees.ts';
 import { makeRepository, sh } from './support.ts';
 
 // Names that sort differently as files and as folders, and in UTF-8 and UTF-16.
@@ -16,7 +16,7 @@ it('edits and merges to the tree that git gives, or leaves it to git', async () 
   const io = { exec: direct };
   const options = { cwd: top, gitDir: join(top, '.git'), objects: join(top, '.git', 'objects') };
   const [head, base] = [sh(top, 'rev-parse', 'HEAD'), sh(top, 'rev-parse', 'HEAD^{tree}')];
-  const blobs = [...(await filesOf(io, options, base)).values()];
+  const blobs = [...(await listTreeFiles(io, options, base)).values()];
   const entry = fc.option(fc.record({ mode: fc.constantFrom('100644', '100755'), sha: fc.constantFrom(...blobs) }), { freq: 3 });
   const edits = fc.uniqueArray(fc.tuple(fc.constantFrom(...PATHS), entry), {
     selector: ([path]) => path,
@@ -34,7 +34,7 @@ it('edits and merges to the tree that git gives, or leaves it to git', async () 
       const script = 'git read-tree HEAD && git update-index --index-info && git write-tree';
       expect(tree).toBe(execFileSync('sh', ['-c', script], { cwd: top, input, encoding: 'utf8' }).trim());
       trees.push(tree);
-      commits.push(await writeCommit(options.objects, commitOf({ tree, parent: head, message: 'm\n', author: 'a', time: 0 })));
+      commits.push(await writeCommit(options.objects, buildCommit({ tree, parent: head, message: 'm\n', author: 'a', time: 0 })));
     }
     const merged = trees.length === 2 ? await mergeDisjoint(io, options, base, trees[0]!, trees[1]!) : null;
     if (merged === null) continue;
@@ -42,7 +42,7 @@ it('edits and merges to the tree that git gives, or leaves it to git', async () 
     expect(spawnSync('git', ['merge-tree', '--write-tree', ...commits], { cwd: top, encoding: 'utf8' }).stdout).toBe(
       `${merged}\n`,
     );
-    expect([...(await filesOf(io, options, merged)).keys()].join('\0')).toBe(
+    expect([...(await listTreeFiles(io, options, merged)).keys()].join('\0')).toBe(
       sh(top, 'ls-tree', '-rz', '--name-only', merged).slice(0, -1),
     );
   }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { Estimates } from '../../../../src/features/run/core/routing/estimates.ts';
-import { viable } from '../../../../src/features/run/core/routing/ranking.ts';
+import { viableAgents } from '../../../../src/features/run/core/routing/ranking.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import { scaled, SEED } from '../../../seeds.ts';
 import { type ScriptedAgent, ScriptedPool, task, type Workload } from './scripted-pool.ts';
@@ -60,7 +60,7 @@ function needlessWaits(pool: ScriptedPool): string[] {
   return tasks.flatMap(({ spec, state, failures }) => {
     if (state !== 'ready' || spec.agent !== null || failures >= Math.max(1, limits.attemptsMax - 1)) return [];
     const capable = regular.filter((agent) => isCapable(agent, spec));
-    const able = new Set(viable(new Estimates(agents, tasks).of(capable, spec)).map(({ agent }) => agent));
+    const able = new Set(viableAgents(new Estimates(agents, tasks).forTask(capable, spec)).map(({ agent }) => agent));
     return capable
       .filter((agent) => able.has(agent.name) && isIdle(agent))
       .map(({ name }) => `${spec.id} waits while ${name} is idle`);

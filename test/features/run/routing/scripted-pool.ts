@@ -4,11 +4,11 @@
  * alone, so two routing strategies face the same work.
  */
 import { work } from '../../../../src/core/contracts/index.ts';
-import { makePlan, WorkRoom, type WorkView } from '../../../../src/features/run/core/index.ts';
-import { inOrderOfNeeds } from '../../../../src/features/run/core/task-order.ts';
+import { makePlan, WorkActor, type WorkView } from '../../../../src/features/run/core/index.ts';
+import { sortByDependencies } from '../../../../src/features/run/core/task-order.ts';
 import { markCritical } from '../../../../src/features/run/plan-routing.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
-import type { Activity, Context, Effects, RoomInput, StoredRecord } from '../../../../src/core/ports/index.ts';
+import type { Activity, Context, Effects, ActorInput, StoredRecord } from '../../../../src/core/ports/index.ts';
 import type { Contract } from '../../../../src/core/protocol/index.ts';
 
 export const USD = 1e6;
@@ -70,16 +70,16 @@ export class ScriptedPool {
   readonly timers = new Map<string, number>();
   readonly #workload: Workload;
   readonly #records = new Map<string, StoredRecord>();
-  readonly #flights = new Map<string, { readonly at: number; readonly input: RoomInput }>();
+  readonly #flights = new Map<string, { readonly at: number; readonly input: ActorInput }>();
   /** Commits that contain a change which fails the checks. */
   readonly #flawed = new Set<string>();
   readonly #tries = new Map<string, number>();
-  #room = new WorkRoom();
+  #room = new WorkActor();
   readonly #out = {
     put: (table: string, key: string, value: never) => this.#records.set(`${table}/${key}`, { table, key, version: 1, value }),
     perform: (key: string, activity: Activity) => {
       const [ms, value] = this.#perform(activity);
-      const input = { kind: 'activity', key, fence: activity.fence, outcome: { status: 'done', value } } as RoomInput;
+      const input = { kind: 'activity', key, fence: activity.fence, outcome: { status: 'done', value } } as ActorInput;
       this.#flights.set(key, { at: this.now + ms, input });
     },
     cancel: (key: string) => this.#flights.delete(key),
@@ -99,7 +99,7 @@ export class ScriptedPool {
     const place = { run: '1', repository: '/scripted', base: 'base', baseTree: 'base', branch: 'b', planHash: plan.hash };
     this.send(work.RunIntent, {
       ...place,
-      tasks: inOrderOfNeeds(plan.order.map((id) => marked.get(id)!)),
+      tasks: sortByDependencies(plan.order.map((id) => marked.get(id)!)),
       agents,
       limits,
       checks: [],
@@ -116,12 +116,12 @@ export class ScriptedPool {
   }
 
   send({ type }: Contract, data: object): void {
-    this.#handle({ kind: 'message', envelope: { type, data } } as RoomInput);
+    this.#handle({ kind: 'message', envelope: { type, data } } as ActorInput);
   }
 
   /** Replaces the actor by one that is loaded from its records. */
   reload(): void {
-    this.#room = new WorkRoom();
+    this.#room = new WorkActor();
     this.#room.load(this.#records.values(), this.now, { ...this.#out, timer() {} });
   }
 
@@ -145,7 +145,7 @@ export class ScriptedPool {
     return next;
   }
 
-  #handle(input: RoomInput): void {
+  #handle(input: ActorInput): void {
     this.#room.handle(input, { now: this.now } as Context, this.#out);
   }
 

@@ -1,9 +1,9 @@
 /** Bugs put on purpose into host, room or world, each with the checker that has to notice. */
-import type { Activity, Context, Effects, Outcome, Room, RoomInput, StoredWrite } from '../../../../src/core/ports/index.ts';
+import type { Activity, Context, Effects, Outcome, Actor, ActorInput, StoredWrite } from '../../../../src/core/ports/index.ts';
 import type { Envelope } from '../../../../src/core/protocol/index.ts';
 import { work } from '../../../../src/core/contracts/index.ts';
 import type { Json } from '../../../../src/core/kernel/index.ts';
-import type { WorkRoom } from '../../../../src/features/run/core/index.ts';
+import type { WorkActor } from '../../../../src/features/run/core/index.ts';
 import type { SimPorts, Simulation } from '../../../../src/runtime/simulation/index.ts';
 import { agentSpec, type CHECKERS, judgedTask, PLAN, type Plan, type Plant, probeSpec, taskSpec } from './work-world.ts';
 
@@ -36,10 +36,10 @@ const RIVALS: Plan = {
 
 const RED: Plan = { ...PLAN, files: new Map([...PLAN.files, ['src/lint.txt', 'any before']]) };
 
-type Handle = (input: RoomInput, context: Context, out: Effects) => void;
+type Handle = (input: ActorInput, context: Context, out: Effects) => void;
 
 /** The room with its inputs or effects changed on the way. */
-function around(room: WorkRoom, handle: (next: Handle) => Handle): Room {
+function around(room: WorkActor, handle: (next: Handle) => Handle): Actor {
   const next: Handle = (input, context, out) => room.handle(input, context, out);
   return {
     name: room.name,
@@ -51,7 +51,7 @@ function around(room: WorkRoom, handle: (next: Handle) => Handle): Room {
   };
 }
 
-function withSpec(room: WorkRoom, change: (spec: work.RunSpec) => work.RunSpec): Room {
+function withSpec(room: WorkActor, change: (spec: work.RunSpec) => work.RunSpec): Actor {
   return around(room, (next) => (input, context, out) => {
     if (input.kind !== 'message' || input.envelope.type !== work.RunIntent.type) return next(input, context, out);
     const envelope: Envelope = { ...input.envelope, data: change(input.envelope.data as work.RunSpec) };
@@ -59,7 +59,7 @@ function withSpec(room: WorkRoom, change: (spec: work.RunSpec) => work.RunSpec):
   });
 }
 
-function withPut(room: WorkRoom, change: (table: string, value: Json) => Json | undefined): Room {
+function withPut(room: WorkActor, change: (table: string, value: Json) => Json | undefined): Actor {
   return around(room, (next) => (input, context, out) => {
     next(input, context, {
       ...out,
@@ -71,7 +71,7 @@ function withPut(room: WorkRoom, change: (table: string, value: Json) => Json | 
   });
 }
 
-function withPerform(room: WorkRoom, change: (activity: Activity) => Activity): Room {
+function withPerform(room: WorkActor, change: (activity: Activity) => Activity): Actor {
   return around(room, (next) => (input, context, out) => {
     next(input, context, { ...out, perform: (key, activity) => out.perform(key, change(activity)) });
   });

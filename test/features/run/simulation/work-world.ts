@@ -6,12 +6,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { canonicalJson, idSource, type Json, type Millis, type Random, sha256Hex } from '../../../../src/core/kernel/index.ts';
 import { catalogue, work } from '../../../../src/core/contracts/index.ts';
-import { type Contract, deedOf, makeEnvelope } from '../../../../src/core/protocol/index.ts';
-import type { ActivityRequest, BlobRef, Outcome, RecordWrite, Room, StoredRecord } from '../../../../src/core/ports/index.ts';
-import { unfounded } from '../../../../src/features/run/evidence/receipts.ts';
-import { WorkRoom } from '../../../../src/features/run/core/index.ts';
+import { type Contract, messageIdentityKey, makeEnvelope } from '../../../../src/core/protocol/index.ts';
+import type { ActivityRequest, BlobRef, Outcome, RecordWrite, Actor, StoredRecord } from '../../../../src/core/ports/index.ts';
+import { ledgerDiscrepancies } from '../../../../src/features/run/evidence/receipts.ts';
+import { WorkActor } from '../../../../src/features/run/core/index.ts';
 import {
-  type ActivityScene,
+  type SimActivityContext,
   type ActivityStep,
   EPOCH,
   type Scenario,
@@ -294,7 +294,7 @@ export function drawPlan(random: Random): Plan {
 /** Where a test may put a bug: between host and ports, around the room, or in the activities. */
 export interface Plant {
   tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
-  room?(room: WorkRoom, world: WorkWorld): Room;
+  room?(room: WorkActor, world: WorkWorld): Actor;
   /** `work.land` moves the branch whatever it finds. */
   readonly landsBlindly?: boolean;
   /** `work.check` answers without looking. */
@@ -350,7 +350,7 @@ export class WorkWorld implements Scenario {
   readonly #touched = new Set<string>();
   readonly #fences = new Map<string, number>();
   readonly #agentsRunning = new Map<string, string>();
-  #room: WorkRoom | null = null;
+  #room: WorkActor | null = null;
   #run: work.RunRecord | null = null;
   #tasks = new Map<string, work.TaskRecord>();
   #probes = new Map<string, work.ProbeRecord>();
@@ -386,7 +386,7 @@ export class WorkWorld implements Scenario {
       clockOffset: plan.clockOffset,
       rooms: [
         () => {
-          this.#room = new WorkRoom();
+          this.#room = new WorkActor();
           return plant.room?.(this.#room, this) ?? this.#room;
         },
       ],
@@ -403,7 +403,7 @@ export class WorkWorld implements Scenario {
       },
       onCommitted: (writes, loaded) => this.#onCommitted(writes, loaded),
       onAcknowledged: (envelope) => {
-        const deed = deedOf(catalogue().get(envelope.type)!, envelope);
+        const deed = messageIdentityKey(catalogue().get(envelope.type)!, envelope);
         this.#deeds.add(deed); // stored keys are hashed, so they are counted
         const kept =
           this.host.store.records().filter(({ room, table }) => room === 'host' && table === 'seen').length >= this.#deeds.size;
@@ -676,12 +676,12 @@ export class WorkWorld implements Scenario {
     const live = this.#room;
     if (live === null || this.host.store.pending > 0) return;
     const view = this.#run && { run: this.#run, tasks: this.tasks, probes: this.probes };
-    for (const words of unfounded(view, this.host.store.entries())) this.#violation('recorded', words);
+    for (const words of ledgerDiscrepancies(view, this.host.store.entries())) this.#violation('recorded', words);
     const records: StoredRecord[] = this.host.store
       .records()
       .filter(({ room }) => room === work.WORK_ROOM)
       .map(({ table, key, version, value }) => ({ table, key, version, value: JSON.parse(value) as Json }));
-    const fresh = new WorkRoom();
+    const fresh = new WorkActor();
     fresh.load(records, this.simulation.now + EPOCH, {
       put: () => {},
       timer: () => {},
@@ -720,13 +720,13 @@ export class WorkWorld implements Scenario {
     if (request.name === 'work.probe') this.#onProbeStart(request.payload as work.ProbePayload);
     if (request.name === 'work.probe' || request.name === 'work.check') {
       const { checksMax } = this.plan.limits;
-      const running = this.host.activities.inHand('work.check') + this.host.activities.inHand('work.probe') + 1;
+      const running = this.host.activities.runningCount('work.check') + this.host.activities.runningCount('work.probe') + 1;
       if (running > checksMax) this.#violation('concurrency', `${running} checks and probes run, the limit is ${checksMax}`);
     }
   }
 
   #onProbeStart({ probe }: work.ProbePayload): void {
-    if (this.host.activities.inHand('work.probe') > 0) this.#violation('probes', `${probe.name} starts beside another probe`);
+    if (this.host.activities.runningCount('work.probe') > 0) this.#violation('probes', `${probe.name} starts beside another probe`);
     const planned = this.plan.probes.find(({ name }) => name === probe.name)!;
     if (planned.sandboxed) this.#violation('probes', `${probe.name} starts without a full sandbox`);
     const over: readonly string[] = ['landed', 'open', 'blocked', 'failed'];
@@ -750,7 +750,7 @@ export class WorkWorld implements Scenario {
     if (round?.base != null && started !== undefined && started.base !== round.base)
       this.#violation('rivals', `${agent.name} starts on ${spec.id} from another base than its rivals`);
     const agentsMax = this.plan.limits.agentsMax;
-    const running = this.host.activities.inHand('work.agent') + 1;
+    const running = this.host.activities.runningCount('work.agent') + 1;
     if (running > agentsMax) this.#violation('concurrency', `${running} agents run, the limit is ${agentsMax}`);
     // What the person allowed, not what the room made of it.
     const costMax = this.plan.limits.costMax === null ? null : this.#allowed.costMax;
@@ -773,7 +773,7 @@ export class WorkWorld implements Scenario {
     const add = <N extends keyof work.WorkActivities>(
       name: N,
       orphan: boolean,
-      run: (payload: work.WorkActivities[N][0], scene: ActivityScene) => Steps<work.WorkActivities[N][1]>,
+      run: (payload: work.WorkActivities[N][0], scene: SimActivityContext) => Steps<work.WorkActivities[N][1]>,
     ): void => {
       table.set(name, { orphan, run });
     };
@@ -789,7 +789,7 @@ export class WorkWorld implements Scenario {
     add('work.discard', true, (payload) => this.#discard(payload));
     table.set('work.review', {
       orphan: false,
-      run: (payload: work.ReviewerPayload, scene: ActivityScene) => this.#reviewer(payload, scene),
+      run: (payload: work.ReviewerPayload, scene: SimActivityContext) => this.#reviewer(payload, scene),
     });
     return table;
   }
@@ -801,7 +801,7 @@ export class WorkWorld implements Scenario {
     return { sha256, bytes: text.length };
   }
 
-  *#baseline({ commit }: work.BaselinePayload, { random }: ActivityScene): Steps<work.BaselineResult> {
+  *#baseline({ commit }: work.BaselinePayload, { random }: SimActivityContext): Steps<work.BaselineResult> {
     yield { at: 'cloned', wait: 500 + random.below(5000) };
     const found = verdicts(this.repository.files(commit));
     const blob = this.#blob(found as unknown as Json);
@@ -814,7 +814,7 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { verdicts: found.map(summary), blob, unstable: [], serial: false, notes: [], unusable } };
   }
 
-  *#workspace({ task: id, fence, base, from }: work.WorkspacePayload, { random }: ActivityScene): Steps<work.WorkspaceResult> {
+  *#workspace({ task: id, fence, base, from }: work.WorkspacePayload, { random }: SimActivityContext): Steps<work.WorkspaceResult> {
     const path = `/cache/${id}/${fence}`;
     this.#workspaces.set(path, { base, files: new Map() });
     yield { at: 'empty', wait: 10 + random.below(100) };
@@ -828,7 +828,7 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { path, applied: merged.conflicts.length === 0, ms: 1 } };
   }
 
-  *#agent(payload: work.AgentPayload, { random }: ActivityScene): Steps<work.AgentResult> {
+  *#agent(payload: work.AgentPayload, { random }: SimActivityContext): Steps<work.AgentResult> {
     const { task: spec, fence, workspace, failures } = payload;
     const name = `${spec.id}/${fence}`;
     const temper = payload.agent.argv[0] as Temper;
@@ -938,7 +938,7 @@ export class WorkWorld implements Scenario {
     }
   }
 
-  *#reviewer({ task, fence }: work.ReviewerPayload, { random }: ActivityScene): Steps<work.ReviewerResult> {
+  *#reviewer({ task, fence }: work.ReviewerPayload, { random }: SimActivityContext): Steps<work.ReviewerResult> {
     yield { at: 'reading', wait: 100 + random.below(20_000) };
     const name = `${task.id}/${fence}`;
     // The same answer whenever it is asked about this attempt.
@@ -995,7 +995,7 @@ export class WorkWorld implements Scenario {
     };
   }
 
-  *#vet({ task: spec, change, base }: work.VetPayload, { random }: ActivityScene): Steps<work.VetResult> {
+  *#vet({ task: spec, change, base }: work.VetPayload, { random }: SimActivityContext): Steps<work.VetResult> {
     yield { at: 'judged', wait: 50 + random.below(500) };
     const after = this.repository.files(change);
     const closed = spec.judge.length > 0 ? closedItems(this.repository.files(base), after) : [];
@@ -1006,7 +1006,7 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { closed, more: 0, violations, failure, testFiles: 1, durationMs: 1 } };
   }
 
-  *#probe({ probe }: work.ProbePayload, { random }: ActivityScene): Steps<work.ProbeResult> {
+  *#probe({ probe }: work.ProbePayload, { random }: SimActivityContext): Steps<work.ProbeResult> {
     yield { at: 'checked-out', wait: 10 + random.below(10_000) };
     const tasks = this.plan.finds[probe.name] ?? [];
     yield { at: 'looked', wait: 5 };
@@ -1026,7 +1026,7 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { ok: true, commit, tree } };
   }
 
-  *#check(payload: work.CheckPayload, { random }: ActivityScene): Steps<work.CheckResult> {
+  *#check(payload: work.CheckPayload, { random }: SimActivityContext): Steps<work.CheckResult> {
     const cached = this.#checked.has(payload.tree);
     if (!cached) this.checkRuns += 1;
     yield { at: 'cloned', wait: cached ? 10 : 100 + random.below(10_000 * this.plan.checkSlowness) };
@@ -1063,7 +1063,7 @@ export class WorkWorld implements Scenario {
     return { status: 'done', value: { verdicts: found.map(summary), violations, blob, failure, review, ...next } };
   }
 
-  *#land({ branch, expected, chain }: work.LandPayload, { random }: ActivityScene): Steps<work.LandResult> {
+  *#land({ branch, expected, chain }: work.LandPayload, { random }: SimActivityContext): Steps<work.LandResult> {
     const { refs, commits } = this.repository;
     /** The first of the chain as far as the branch has them: a lost try may have landed copies with other messages. */
     const there = (): string[] => {

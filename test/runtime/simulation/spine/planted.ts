@@ -7,12 +7,12 @@ import type {
   Halt,
   LedgerEntry,
   Outcome,
-  Room,
-  RoomInput,
+  Actor,
+  ActorInput,
   StoredRecord,
 } from '../../../../src/core/ports/index.ts';
 import type { Millis } from '../../../../src/core/kernel/index.ts';
-import { SimDisk, spine, type SimPorts, type Simulation } from '../../../../src/runtime/simulation/index.ts';
+import { SimDisk, referenceFleet, type SimPorts, type Simulation } from '../../../../src/runtime/simulation/index.ts';
 
 export interface PlantedBug {
   readonly bug: string;
@@ -21,13 +21,13 @@ export interface PlantedBug {
   /** Only seeds that run the real codec, crypto and log look at it. */
   readonly codec?: true;
   /** Made anew for each run: some keep what they saw. */
-  plant(): spine.FleetPlant;
-  readonly caughtBy: spine.Checker;
+  plant(): referenceFleet.FleetBugInjection;
+  readonly caughtBy: referenceFleet.Checker;
 }
 
-type Handle = (input: RoomInput, context: Context, out: Effects) => void;
+type Handle = (input: ActorInput, context: Context, out: Effects) => void;
 
-export function changed(room: Room, parts: { load?: Room['load']; handle?(next: Handle): Handle }): Room {
+export function changed(room: Actor, parts: { load?: Actor['load']; handle?(next: Handle): Handle }): Actor {
   const next: Handle = (input, context, out) => room.handle(input, context, out);
   return {
     name: room.name,
@@ -85,7 +85,7 @@ function takesLateResults(ports: SimPorts): SimPorts {
 }
 
 /** Arms again what its earlier incarnations had armed and not seen fire. */
-function oldTimers(): spine.FleetPlant {
+function oldTimers(): referenceFleet.FleetBugInjection {
   const armed = new Map<string, Map<string, Millis>>();
   return {
     around: (room, host) => {
@@ -116,13 +116,13 @@ function oldTimers(): spine.FleetPlant {
 }
 
 /** A board whose newest write is the one that the clock of its host says is the latest. */
-class WallClockBoard implements Room {
+class WallClockBoard implements Actor {
   readonly name = 'board';
   readonly recordVersion = 1;
   readonly contracts;
-  readonly #board: spine.Board;
+  readonly #board: referenceFleet.Board;
 
-  constructor(board: spine.Board) {
+  constructor(board: referenceFleet.Board) {
     this.#board = board;
     this.contracts = board.contracts;
   }
@@ -131,28 +131,28 @@ class WallClockBoard implements Room {
     this.#board.load(records, now, out);
   }
 
-  handle(input: RoomInput, context: Context, out: Effects): void {
-    if (input.kind !== 'message' || input.envelope.type !== spine.SetCell.type) return this.#board.handle(input, context, out);
-    const { key, value, caller } = input.envelope.data as spine.CellWrite;
-    const cell: spine.Cell = { key, value, round: context.now, by: Number.parseInt(context.host, 16) };
+  handle(input: ActorInput, context: Context, out: Effects): void {
+    if (input.kind !== 'message' || input.envelope.type !== referenceFleet.SetCell.type) return this.#board.handle(input, context, out);
+    const { key, value, caller } = input.envelope.data as referenceFleet.CellWrite;
+    const cell: referenceFleet.Cell = { key, value, round: context.now, by: Number.parseInt(context.host, 16) };
     // Told as another board would tell it, it wins or loses by its time alone.
-    const told = { ...input.envelope, type: spine.Cells.type, data: { cells: [cell] } };
+    const told = { ...input.envelope, type: referenceFleet.Cells.type, data: { cells: [cell] } };
     this.#board.handle({ kind: 'message', envelope: told }, context, out);
-    out.send({ contract: spine.CellSet, data: cell, audience: caller, subject: key, ttl: 5000 });
+    out.send({ contract: referenceFleet.CellSet, data: cell, audience: caller, subject: key, ttl: 5000 });
   }
 
-  query(): readonly spine.Cell[] {
+  query(): readonly referenceFleet.Cell[] {
     return this.#board.query();
   }
 }
 
 /** Every entry is the next one. */
-function takesAnyEntry(room: spine.Counters): Room {
+function takesAnyEntry(room: referenceFleet.Counters): Actor {
   return changed(room, {
     handle: (next) => (input, context, out) => {
-      if (input.kind !== 'message' || input.envelope.type !== spine.Step.type) return next(input, context, out);
-      const { from } = input.envelope.data as spine.Progress;
-      const data: spine.Progress = { from, number: (room.query().taken.get(from) ?? 0) + 1 };
+      if (input.kind !== 'message' || input.envelope.type !== referenceFleet.Step.type) return next(input, context, out);
+      const { from } = input.envelope.data as referenceFleet.Progress;
+      const data: referenceFleet.Progress = { from, number: (room.query().taken.get(from) ?? 0) + 1 };
       next({ kind: 'message', envelope: { ...input.envelope, data } }, context, out);
     },
   });
@@ -201,7 +201,7 @@ class FlippedDisk extends SimDisk {
 type Damage = (entries: readonly LedgerEntry[], middle: number) => readonly LedgerEntry[];
 
 /** A log that is shorter than it was signed, or holds something else in its middle. */
-function damaged(damage: Damage): () => spine.FleetPlant {
+function damaged(damage: Damage): () => referenceFleet.FleetBugInjection {
   return () => ({ ledger: (entries) => damage(entries, Math.floor(entries.length / 2)) });
 }
 
@@ -277,7 +277,7 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'the last write wins by wall clock',
     near: 10,
-    plant: () => ({ room: (room) => (room instanceof spine.Board ? new WallClockBoard(room) : room) }),
+    plant: () => ({ room: (room) => (room instanceof referenceFleet.Board ? new WallClockBoard(room) : room) }),
     caughtBy: 'converged',
   },
   {
@@ -335,7 +335,7 @@ export const PLANTED: readonly PlantedBug[] = [
   {
     bug: 'a stream is taken as it comes',
     near: 0,
-    plant: () => ({ room: (room) => (room instanceof spine.Counters ? takesAnyEntry(room) : room) }),
+    plant: () => ({ room: (room) => (room instanceof referenceFleet.Counters ? takesAnyEntry(room) : room) }),
     caughtBy: 'order',
   },
   {

@@ -4,10 +4,10 @@
  */
 import { describe, expect, it } from 'vitest';
 import { fromUtf8 } from '../../../../src/core/kernel/index.ts';
-import type { LedgerEntry, Room } from '../../../../src/core/ports/index.ts';
+import type { LedgerEntry, Actor } from '../../../../src/core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../../src/core/protocol/index.ts';
 import { openCrypto } from '../../../../src/runtime/embedded/index.ts';
-import { type SimulationResult, spine } from '../../../../src/runtime/simulation/index.ts';
+import { type SimulationResult, referenceFleet } from '../../../../src/runtime/simulation/index.ts';
 import { describeRun } from '../describe-run.ts';
 import { changed, PLANTED } from './planted.ts';
 
@@ -15,8 +15,8 @@ const SEEDS = Math.max(40, Number(process.env['SKEIN_SEEDS'] ?? 0));
 const PLANTED_SEEDS_MAX = 1000;
 const { crypto } = await openCrypto(); // for the seeds that run the real codec
 
-function run(seed: number, plant?: spine.FleetPlant, codec?: true): SimulationResult {
-  return spine.runFleet(spine.drawFleet({ seed: String(seed), ...(codec === undefined ? {} : { codec }) }), plant, { crypto });
+function run(seed: number, plant?: referenceFleet.FleetBugInjection, codec?: true): SimulationResult {
+  return referenceFleet.runFleet(referenceFleet.drawFleet({ seed: String(seed), ...(codec === undefined ? {} : { codec }) }), plant, { crypto });
 }
 
 describe('the small fleet', () => {
@@ -38,16 +38,16 @@ describe('the small fleet', () => {
 
   it('has another hash when a host writes or says what its seed did not decide, and names the host in its trace', () => {
     let calls = 0;
-    const drifting = (room: Room): Room =>
+    const drifting = (room: Actor): Actor =>
       changed(room, {
         handle: (next) => (input, context, out) => {
-          if (input.kind !== 'message' || input.envelope.type !== spine.SetCell.type) return next(input, context, out);
+          if (input.kind !== 'message' || input.envelope.type !== referenceFleet.SetCell.type) return next(input, context, out);
           const data = { ...(input.envelope.data as object), value: (calls += 1) };
           next({ kind: 'message', envelope: { ...input.envelope, data } }, context, out);
         },
       });
-    const drawn = spine.drawFleet({ seed: '1', storm: 4000, codec: false });
-    const runs = [1, 2].map(() => spine.runFleet(drawn, { room: drifting }, { trace: true }));
+    const drawn = referenceFleet.drawFleet({ seed: '1', storm: 4000, codec: false });
+    const runs = [1, 2].map(() => referenceFleet.runFleet(drawn, { room: drifting }, { trace: true }));
     expect(runs[0]!.hash).not.toBe(runs[1]!.hash);
     const [one, other] = runs.map(({ trace }) => trace);
     const first = one!.findIndex((line, n) => line !== other![n]);
@@ -55,8 +55,8 @@ describe('the small fleet', () => {
   });
 
   it('has in the log of a host that its clock was set, and not that it was steered', () => {
-    const drawn = spine.drawFleet({ seed: '1', codec: true, without: ['crash'] });
-    const incidents: spine.Incident[] = [
+    const drawn = referenceFleet.drawFleet({ seed: '1', codec: true, without: ['crash'] });
+    const incidents: referenceFleet.Incident[] = [
       { at: 3000, kind: 'clock', host: 0, by: 200 },
       { at: 9000, kind: 'clock', host: 0, by: -150 },
     ];
@@ -66,17 +66,17 @@ describe('the small fleet', () => {
         if (decodeLedgerHeader(header)?.kind === 'clock.stepped') steps.push(JSON.parse(fromUtf8(body!)));
       return entries;
     };
-    expect(spine.runFleet({ ...drawn, incidents }, { ledger }).violations).toEqual([]);
+    expect(referenceFleet.runFleet({ ...drawn, incidents }, { ledger }).violations).toEqual([]);
     expect(steps).toEqual([{ by: 200 }]);
   });
 });
 
 describe('the real codec', () => {
   it('carries the same run, event by event, as frozen envelopes do', () => {
-    const drawn = spine.drawFleet({ seed: '1' });
+    const drawn = referenceFleet.drawFleet({ seed: '1' });
     const faults = { ...drawn.faults, damage: 0.03 };
-    const frozen = spine.runFleet({ ...drawn, faults, codec: false });
-    const framed = spine.runFleet({ ...drawn, faults, codec: true }, {}, { crypto });
+    const frozen = referenceFleet.runFleet({ ...drawn, faults, codec: false });
+    const framed = referenceFleet.runFleet({ ...drawn, faults, codec: true }, {}, { crypto });
     expect([framed.hash, framed.violations]).toEqual([frozen.hash, []]);
   });
 });
@@ -93,6 +93,6 @@ describe('a checker counts only when it catches its planted bug', () => {
 
   it('every checker has one', () => {
     const caught = new Set(PLANTED.map(({ caughtBy }) => caughtBy));
-    expect(Object.keys(spine.CHECKERS).filter((checker) => !caught.has(checker as spine.Checker))).toEqual([]);
+    expect(Object.keys(referenceFleet.CHECKERS).filter((checker) => !caught.has(checker as referenceFleet.Checker))).toEqual([]);
   });
 });

@@ -4,18 +4,18 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { haltAnswers } from '../../../../platform/halt/leases.ts';
-import { type Halted, type HaltRegister, isAlive } from '../../../../runtime/embedded/index.ts';
+import { type HaltResult, type HaltRegister, isAlive } from '../../../../runtime/embedded/index.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
 
 const WAIT_MS = 5000;
-const LOOK_MS = 50;
+const POLL_MS = 50;
 
-interface Answer extends Halted {
+interface Acknowledgement extends HaltResult {
   /** Null if the halt's scope matches something on the node. Otherwise the scopes that do exist there. */
   readonly unknown: readonly string[] | null;
 }
 
-export interface NodeAnswer extends Answer {
+export interface NodeAnswer extends Acknowledgement {
   readonly fleet: string;
   readonly node: string;
   readonly state: 'acknowledged' | 'silent';
@@ -25,19 +25,19 @@ export interface NodeAnswer extends Answer {
 }
 
 /** Returns the function that acknowledges the cluster's halts that have taken effect on this node. */
-export function acknowledger(database: Queryable, register: HaltRegister, fleet: string, node: string): () => Promise<void> {
+export function createHaltAcknowledger(database: Queryable, register: HaltRegister, fleet: string, node: string): () => Promise<void> {
   const halted = haltAnswers(register);
   const done = new Set<number>();
   return async () => {
     const log = register.read();
     for (const { order } of log.followed!.inForce(null)) {
-      const here = log.hereOf(order.epoch)!;
-      const ended = done.has(here) ? null : halted(here);
+      const localEpoch = log.hereOf(order.epoch)!;
+      const ended = done.has(localEpoch) ? null : halted(localEpoch);
       if (ended === null) continue;
-      const answer: Answer = { ...ended, unknown: ended.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope) };
+      const answer: Acknowledgement = { ...ended, unknown: ended.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope) };
       const values = [order.epoch, fleet, node, JSON.stringify(answer)];
       await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
-      done.add(here);
+      done.add(localEpoch);
     }
   };
 }
@@ -46,24 +46,24 @@ export function acknowledger(database: Queryable, register: HaltRegister, fleet:
  * Waits until all live nodes have acknowledged the halt, for at most five seconds. Returns an entry for every node of every fleet
  * in the database.
  */
-export async function awaitAnswers(database: Queryable, epoch: number): Promise<NodeAnswer[]> {
+export async function awaitAcknowledgements(database: Queryable, epoch: number): Promise<NodeAnswer[]> {
   const query = `SELECT n.fleet, n.name AS node, n.expires_at < now() AS "leaseExpired", f.lease_ms AS "leaseMs", a.answer
     FROM skein.cluster_node n JOIN skein.cluster_fleet f ON f.name = n.fleet
     LEFT JOIN skein.control_ack a ON (a.epoch, a.fleet, a.node) = ($1::integer, n.fleet, n.name) ORDER BY n.fleet, n.name`;
-  type Row = Omit<NodeAnswer, keyof Answer | 'state'> & { readonly answer: string | null };
-  for (const deadline = performance.now() + WAIT_MS; ; await sleep(LOOK_MS)) {
+  type Row = Omit<NodeAnswer, keyof Acknowledgement | 'state'> & { readonly answer: string | null };
+  for (const deadline = performance.now() + WAIT_MS; ; await sleep(POLL_MS)) {
     const isLate = performance.now() >= deadline;
     const rows = await database.query<Row>(query, [epoch]);
     if (!isLate && rows.some(({ answer, leaseExpired }) => answer === null && !leaseExpired)) continue;
     return rows.map(({ answer, ...row }) =>
       answer === null
         ? { ...row, state: 'silent', stopped: [], left: [], unknown: null }
-        : { ...row, state: 'acknowledged', ...(JSON.parse(answer) as Answer) },
+        : { ...row, state: 'acknowledged', ...(JSON.parse(answer) as Acknowledgement) },
     );
   }
 }
 
-/** The nodes that `awaitAnswers` would list. */
+/** The nodes that `awaitAcknowledgements` would list. */
 export function nodesToAsk(database: Queryable): Promise<readonly Pick<NodeAnswer, 'fleet' | 'node' | 'leaseExpired'>[]> {
   return database.query<{ fleet: string; node: string; leaseExpired: boolean }>(
     'SELECT fleet, name AS node, expires_at < now() AS "leaseExpired" FROM skein.cluster_node ORDER BY fleet, name',

@@ -9,7 +9,7 @@ import type { Outcome } from '../../../../platform/types.ts';
 import type { ControlRequest } from '../../../../runtime/embedded/index.ts';
 import type { FlowApprovals } from '../../../flow/approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalRecord } from '../../../flow/core/approvals.ts';
-import { FLOW_ROOM } from '../../../flow/core/plan.ts';
+import { FLOW_ACTOR } from '../../../flow/core/plan.ts';
 import { loadPayload } from '../../../flow/payloads.ts';
 import type { ClusterClient } from '../client.ts';
 import { isLive } from '../roster.ts';
@@ -21,7 +21,7 @@ export async function readClusterApprovals(
   link: ClusterClient,
   isShown: (record: ApprovalRecord) => boolean,
 ): Promise<FlowApprovals[]> {
-  const partitions = await readPartitions(link, FLOW_ROOM, [APPROVAL_TABLE]);
+  const partitions = await readPartitions(link, FLOW_ACTOR, [APPROVAL_TABLE]);
   const loaded = new Map<Json, Json>();
   const flows = partitions.map(({ name, records }): FlowApprovals => ({
     name: link.fleet.name,
@@ -29,8 +29,8 @@ export async function readClusterApprovals(
     records: records.map(({ value }) => value as unknown as ApprovalRecord),
     load: (stored) => loaded.get(stored) ?? stored,
     async deliver(decision) {
-      const told = await tellPartition(link, name, { verb: 'approval', decision: { ...decision } }, 'skein review');
-      return told.ok ? { ok: true, value: { by: decision.by, applied: 'now' } } : told;
+      const outcome = await commandPartition(link, name, { verb: 'approval', decision: { ...decision } }, 'skein review');
+      return outcome.ok ? { ok: true, value: { by: decision.by, applied: 'now' } } : outcome;
     },
   }));
   for (const [i, { records }] of flows.entries()) {
@@ -45,7 +45,7 @@ export async function readClusterApprovals(
  * Sends a control request to a partition. It waits while another node takes the partition over, but fails at once if no node is
  * running. `next` is the command to suggest to the user if the request is rejected.
  */
-export async function tellPartition(
+export async function commandPartition(
   link: ClusterLink,
   host: string,
   request: ControlRequest,

@@ -5,7 +5,7 @@
  */
 import { rmSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { HOST_ROOM } from '../../../../core/contracts/host.ts';
+import { HOST_ACTOR } from '../../../../core/contracts/host.ts';
 import type { HostBackend } from '../../../../platform/host-backend.ts';
 import type { BlobRef, RecordWrite } from '../../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../../core/protocol/index.ts';
@@ -32,7 +32,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
    * Ensures that a local copy exists. Never rejects: if the gate needs a copy that is missing, it denies the message and names
    * the blob.
    */
-  const keep = (ref: BlobRef, content?: Uint8Array | string): Promise<unknown> => {
+  const cacheBlob = (ref: BlobRef, content?: Uint8Array | string): Promise<unknown> => {
     const copy = async (): Promise<unknown> => files.put(content ?? (await backend.blobs.get(ref)));
     const entry = cached.get(ref.sha256) ?? { usedAt: 0, copied: sweeping.then(copy).catch(() => cached.delete(ref.sha256)) };
     entry.usedAt = performance.now();
@@ -47,12 +47,12 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
   }, UNUSED_MS / 4).unref();
   closed.addEventListener('abort', () => (clearInterval(sweep), clear()), { once: true });
 
-  /** `whenKept` calls `done` once the blobs are cached. This queue keeps the callbacks in order. */
+  /** `whenCached` calls `done` once the blobs are cached. This queue keeps the callbacks in order. */
   let queue: Promise<unknown> = Promise.resolve();
-  const whenKept = (refs: readonly BlobRef[], done: () => void): void => {
+  const whenCached = (refs: readonly BlobRef[], done: () => void): void => {
     if (refs.length === 0 && waiting === 0) return done();
     waiting += 1;
-    queue = Promise.all([queue, ...refs.map((ref) => keep(ref))]).then(() => {
+    queue = Promise.all([queue, ...refs.map((ref) => cacheBlob(ref))]).then(() => {
       waiting -= 1;
       done();
     });
@@ -63,7 +63,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
       get: (ref) => backend.blobs.get(ref),
       async put(content) {
         const ref = await backend.blobs.put(content);
-        await keep(ref, content);
+        await cacheBlob(ref, content);
         return ref;
       },
     },
@@ -80,9 +80,9 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
       const store = backend.store(host);
       const [open, commit, close] = [store.open.bind(store), store.commit.bind(store), store.close.bind(store)];
       store.open = (done, cold) =>
-        open((error, opened) => whenKept(blobsIn(opened?.records ?? []), () => done(error, opened)), cold);
-      store.commit = (one, done) => commit(one, (error, at) => whenKept(error ? [] : blobsIn(one.writes), () => done(error, at)));
-      store.close = (done) => close(() => whenKept([], done));
+        open((error, opened) => whenCached(blobsIn(opened?.records ?? []), () => done(error, opened)), cold);
+      store.commit = (one, done) => commit(one, (error, at) => whenCached(error ? [] : blobsIn(one.writes), () => done(error, at)));
+      store.close = (done) => close(() => whenCached([], done));
       return store;
     },
   };
@@ -91,7 +91,7 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
 /** The blobs that the gate may need. It sees only the host's own records: activities to start and messages to deliver. */
 function blobsIn(writes: readonly RecordWrite[]): BlobRef[] {
   return writes.flatMap(({ room, value }) =>
-    room === HOST_ROOM && value?.includes(BLOB_FIELD) === true
+    room === HOST_ACTOR && value?.includes(BLOB_FIELD) === true
       ? [...value.matchAll(REFERENCE)].map(([, bytes, sha256]) => ({ sha256: sha256!, bytes: Number(bytes) }))
       : [],
   );

@@ -3,11 +3,11 @@
  * by epoch. Until operators are named, any key may sign, so anyone with write access to the database can halt and resume.
  * Afterwards any key can still halt.
  */
-import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { OrderRecord } from '../../../../platform/halt/orders.ts';
 import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
 import { type HaltAuthority, HaltLog, type SignedHaltOrder } from '../../../../core/protocol/index.ts';
-import { primitives } from '../../../../runtime/embedded/halt/register.ts';
+import { haltCrypto } from '../../../../runtime/embedded/halt/register.ts';
 import { machineName } from '../../../../runtime/embedded/machine-name.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
 
@@ -42,17 +42,17 @@ export class ClusterHaltLog {
       try {
         return JSON.parse(signed) as SignedHaltOrder;
       } catch (error) {
-        throw untrusted(epoch, messageOf(error));
+        throw untrustedOrderError(epoch, errorMessage(error));
       }
     });
   }
 
   /** Reads and verifies the whole log. Throws if a row cannot be verified, in which case nodes start no work. */
   async read(): Promise<HaltLog> {
-    const log = new HaltLog(this.firstAuthority, primitives);
+    const log = new HaltLog(this.firstAuthority, haltCrypto);
     for (const signed of await this.ordersFrom(1)) {
       const refusal = log.admit(signed, null);
-      if (refusal !== null) throw untrusted(log.epoch + 1, refusal.detail);
+      if (refusal !== null) throw untrustedOrderError(log.epoch + 1, refusal.detail);
     }
     return log;
   }
@@ -86,7 +86,7 @@ export class ClusterHaltLog {
   }
 }
 
-export function untrusted(epoch: number, why: string): SkeinError {
+export function untrustedOrderError(epoch: number, why: string): SkeinError {
   return new SkeinError(
     'corrupt',
     `order ${epoch} in skein.control_halt cannot be trusted: ${why}; restore the table from a backup`,

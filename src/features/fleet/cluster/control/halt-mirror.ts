@@ -3,17 +3,17 @@
  * it copies its orders, as it would another machine's. Halts that were written only locally, by an alert rule or during a
  * database outage, are published to the cluster. An epoch is an order's sequence number in a log.
  */
-import { canonicalJson, messageOf, SkeinError } from '../../../../core/kernel/index.ts';
+import { canonicalJson, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { CLUSTER_NODE } from '../../../../platform/halt/automatic-halts.ts';
 import { openHalts } from '../../../../platform/halt/leases.ts';
-import { changeOperators, resumeHalt, rowOf } from '../../../../platform/halt/orders.ts';
+import { changeOperators, resumeHalt, toHaltRow } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
 import { ANY_KEY, haltEpoch, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
 import type { HaltLog, SignedHaltOrder } from '../../../../core/protocol/index.ts';
 import { appendFollowed } from '../../../../runtime/embedded/halt/lease-stream.ts';
 import { HaltRecordError, type HaltRegister } from '../../../../runtime/embedded/halt/register.ts';
 import type { Operator } from '../../../../runtime/embedded/index.ts';
-import { type ClusterHaltLog, untrusted } from './halt-log.ts';
+import { type ClusterHaltLog, untrustedOrderError } from './halt-log.ts';
 
 /** Whether a scope is meaningful only in one state directory. Each directory numbers its runs and meshes independently. */
 export function isLocalScope(scope: string): boolean {
@@ -22,14 +22,14 @@ export function isLocalScope(scope: string): boolean {
 
 /** The halts of a state directory that are not copies of the cluster's. */
 export function localHalts(log: HaltLog): HaltRow[] {
-  const rows = log.inForce(null).map((one) => rowOf(one, log));
+  const rows = log.inForce(null).map((one) => toHaltRow(one, log));
   // `there` is set only on a halt that was copied from the followed log.
   return rows.filter(({ there }) => there === undefined);
 }
 
 export class HaltMirror {
   readonly register: HaltRegister;
-  readonly #own: Operator;
+  readonly #operator: Operator;
   readonly #cluster: ClusterHaltLog;
   readonly #home: string;
   /** The local epoch up to which halts have been published to the cluster. */
@@ -38,7 +38,7 @@ export class HaltMirror {
   /** Throws `HaltRecordError` or `KeysError` if the halt log or the keys in the state directory `home` cannot be read. */
   constructor(home: string, cluster: ClusterHaltLog) {
     const { register, own } = openHalts(home);
-    [this.register, this.#own] = [register, { ...own, name: CLUSTER_NODE }];
+    [this.register, this.#operator] = [register, { ...own, name: CLUSTER_NODE }];
     [this.#cluster, this.#home] = [cluster, home];
   }
 
@@ -69,14 +69,14 @@ export class HaltMirror {
       // An unsigned halt is the placeholder for a damaged row, which concerns only this directory.
       if (isLocalScope(scope) || log.signerOf(haltEpoch(id)!).publicKey === '') continue;
       const draft = { kind: 'halt', scope, level, names: null, share: 0, by, reason, at } as const;
-      const origin = `${this.#own.publicKey} ${id} ${at}`;
-      const appended = await this.#cluster.change((record) => record.append(draft, this.#own.sign), origin);
+      const origin = `${this.#operator.publicKey} ${id} ${at}`;
+      const appended = await this.#cluster.change((record) => record.append(draft, this.#operator.sign), origin);
       if (!appended.ok)
         throw new SkeinError('unavailable', `${id} cannot be passed on to the cluster: ${appended.refusal.detail}`);
       await this.pull();
       // Resume the local original, now that the cluster has a copy. This is rejected for a kill, or if the directory has named
       // operators; the halt then stays in force locally too.
-      resumeHalt(this.register, this.#own, id, 'passed on to the cluster');
+      resumeHalt(this.register, this.#operator, id, 'passed on to the cluster');
     }
     this.#published = epoch;
   }
@@ -89,7 +89,7 @@ export class HaltMirror {
     const before = this.register.read().followed;
     if (before === null || this.register.read().cluster !== null) {
       await this.#publishOperators();
-      appendFollowed(this.register, this.#own, { kind: 'follow', authority: this.#cluster.firstAuthority });
+      appendFollowed(this.register, this.#operator, { kind: 'follow', authority: this.#cluster.firstAuthority });
     }
     if (this.register.read().followed === before)
       throw new SkeinError(
@@ -105,7 +105,7 @@ export class HaltMirror {
     const named = { ...authority, signers: authority.signers.filter(({ role }) => role !== HALTS_ONLY) };
     await this.#cluster.change((record) => {
       const log = record.read();
-      if (log.authority === log.firstAuthority) changeOperators(record, this.#own, named, ANY_KEY);
+      if (log.authority === log.firstAuthority) changeOperators(record, this.#operator, named, ANY_KEY);
     });
   }
 
@@ -113,11 +113,11 @@ export class HaltMirror {
     const isNew = ({ order }: SignedHaltOrder): boolean => order.epoch > this.register.read().followed!.epoch;
     for (const relayed of orders)
       try {
-        if (isNew(relayed)) appendFollowed(this.register, this.#own, { kind: 'relay', relayed });
+        if (isNew(relayed)) appendFollowed(this.register, this.#operator, { kind: 'relay', relayed });
       } catch (error) {
         if (error instanceof HaltRecordError) throw error;
         // If the order is no longer new, another process that uses this directory has copied it first.
-        if (isNew(relayed)) throw untrusted(relayed.order.epoch, messageOf(error));
+        if (isNew(relayed)) throw untrustedOrderError(relayed.order.epoch, errorMessage(error));
       }
   }
 }

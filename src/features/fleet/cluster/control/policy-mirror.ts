@@ -25,9 +25,9 @@ export async function pullPolicy(database: Queryable, files: PolicyFiles): Promi
   const theirs = await readActivations(database);
   const rows = await database.query<{ name: string; content: string }>('SELECT name, content FROM skein.control_policy_file');
   const ours = activationsIn(files);
-  if (differ(ours, theirs)) throw diverged(files);
-  const here = files.shared();
-  for (const { name, content } of rows) if (here.get(name) !== content) files.putShared(name, content);
+  if (differ(ours, theirs)) throw divergedError(files);
+  const localFiles = files.shared();
+  for (const { name, content } of rows) if (localFiles.get(name) !== content) files.putShared(name, content);
   for (const [at, record] of theirs.entries())
     if (at >= ours.length && !(await appendPolicy(files.home, JSON.parse(record) as ActivationRecord, at)))
       return pullPolicy(database, files);
@@ -58,7 +58,7 @@ export async function pushPolicy(database: Database, files: PolicyFiles, pulled:
 
 /** Pulls and then pushes. Throws if the two histories have diverged. */
 export async function mirrorPolicy(database: Database, files: PolicyFiles): Promise<void> {
-  if (!(await pushPolicy(database, files, await pullPolicy(database, files)))) throw diverged(files);
+  if (!(await pushPolicy(database, files, await pullPolicy(database, files)))) throw divergedError(files);
 }
 
 /** The hash of the policy set that was last activated or rolled back to, or null if there is none. */
@@ -82,6 +82,6 @@ function differ(ours: readonly string[], theirs: readonly string[]): boolean {
   return ours.some((record, at) => (theirs[at] ?? record) !== record);
 }
 
-function diverged({ home }: PolicyFiles): SkeinError {
+function divergedError({ home }: PolicyFiles): SkeinError {
   return new SkeinError('cannot-start', `${home} has activated policies that the cluster has not: give the node an empty home`);
 }

@@ -9,7 +9,7 @@ import {
   type Budget,
   type BudgetStatus,
   coversReservations,
-  hasRoom,
+  canAfford,
   type SharedBudgets,
   type Spend,
   totalBudget,
@@ -35,7 +35,7 @@ export class NodeBudgets {
    * Records a reading of the database. `readAt` is the `performance.now()` at which it began, and `nodes` is the number of live
    * nodes.
    */
-  learn(accounts: Accounts, readAt: number, nodes: number): void {
+  recordReading(accounts: Accounts, readAt: number, nodes: number): void {
     [this.#read, this.#readAt, this.#nodes] = [accounts, readAt, Math.max(1, nodes)];
     for (const reader of this.#readers) reader();
   }
@@ -45,18 +45,18 @@ export class NodeBudgets {
    * its reservation and then reads, so if two nodes reserve the same remainder, at least one sees the other. Resolves with false
    * if no reading arrives in time.
    */
-  confirm(who: string, limit: Budget): Promise<boolean> {
+  confirm(budgetName: string, limit: Budget): Promise<boolean> {
     const since = performance.now();
     return new Promise((resolve) => {
       const end = (fits: boolean): void => {
         this.#readers.delete(reader);
-        clearTimeout(late);
+        clearTimeout(timeout);
         resolve(fits);
       };
       const reader = (): void => {
-        if (this.#readAt >= since) end(coversReservations(totalBudget(this.#read.get(who)?.values() ?? [], limit, Date.now())));
+        if (this.#readAt >= since) end(coversReservations(totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, Date.now())));
       };
-      const late = setTimeout(end, CONFIRM_MS_MAX, false);
+      const timeout = setTimeout(end, CONFIRM_MS_MAX, false);
       this.#readers.add(reader);
     });
   }
@@ -69,25 +69,25 @@ export class NodeBudgets {
       once: true,
     });
     return {
-      update: (who, account) => void own.set(who, account),
-      pausedUntil: (who, limit, now, wanted) => this.#pausedUntil(who, limit, now, wanted),
-      total: (who, limit, now) => this.#total(who, limit, now),
+      update: (budgetName, account) => void own.set(budgetName, account),
+      pausedUntil: (budgetName, limit, now, wanted) => this.#pausedUntil(budgetName, limit, now, wanted),
+      total: (budgetName, limit, now) => this.#total(budgetName, limit, now),
     };
   }
 
-  #total(who: string, limit: Budget, now: Millis): BudgetStatus {
-    const accounts = new Map(this.#read.get(who));
-    for (const [partition, own] of this.#live) if (own.has(who)) accounts.set(partition, own.get(who)!);
+  #total(budgetName: string, limit: Budget, now: Millis): BudgetStatus {
+    const accounts = new Map(this.#read.get(budgetName));
+    for (const [partition, own] of this.#live) if (own.has(budgetName)) accounts.set(partition, own.get(budgetName)!);
     return totalBudget(accounts.values(), limit, now);
   }
 
-  #pausedUntil(who: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
-    const { exhausted, resumesAt, used: seen } = totalBudget(this.#read.get(who)?.values() ?? [], limit, now);
+  #pausedUntil(budgetName: string, limit: Budget, now: Millis, wanted: Spend | undefined): Millis | null {
+    const { exhausted, resumesAt, used: seen } = totalBudget(this.#read.get(budgetName)?.values() ?? [], limit, now);
     if (exhausted) return resumesAt ?? Infinity;
     if (performance.now() - this.#readAt > AGE_MS_MAX) return now + READ_MS;
-    const total = this.#total(who, limit, now);
+    const total = this.#total(budgetName, limit, now);
     const { used } = total;
-    const isUsedUp = total.exhausted || (wanted !== undefined && !hasRoom(total, wanted));
+    const isUsedUp = total.exhausted || (wanted !== undefined && !canAfford(total, wanted));
     const hasSpentShare = (unit: 'tokens' | 'usd'): boolean =>
       (used[unit] - seen[unit]) * this.#nodes >= (limit[unit] ?? Infinity) - seen[unit];
     return isUsedUp || hasSpentShare('tokens') || hasSpentShare('usd') ? now + READ_MS : null;

@@ -6,20 +6,20 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { rmSync } from 'node:fs';
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import type { HostCommands } from '../../../../platform/host-commands.ts';
 import { policyVersion } from '../../../../platform/policy/ledger.ts';
 import { PolicyFiles } from '../../../../platform/policy/state.ts';
 import { StoreError } from '../../../../core/ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
-import { despiteOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
+import { retryDuringOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
 import { type Account, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
 import { WHOLE } from '../../../flow/core/plan.ts';
 import type { RunningFleet } from '../../types.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
-import { acknowledger } from './acknowledgements.ts';
+import { createHaltAcknowledger } from './acknowledgements.ts';
 import { withBlobCache } from './blob-cache.ts';
 import { ClusterHaltLog } from './halt-log.ts';
 import { HaltMirror, localHalts } from './halt-mirror.ts';
@@ -55,7 +55,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   await migrateStore(database);
   const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
   const lease = holdClusterLease(mirror.register.path);
-  const acknowledge = acknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
+  const acknowledge = createHaltAcknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
   let policy = '';
   const renew = async (): Promise<void> => {
     const askedAt = performance.now();
@@ -70,7 +70,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
     lease.until = askedAt + fleet.leaseMs;
   };
   try {
-    await despiteOutage(renew, AbortSignal.timeout(START_MS));
+    await retryDuringOutage(renew, AbortSignal.timeout(START_MS));
   } catch (error) {
     lease.release();
     mirror.close();
@@ -85,9 +85,9 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       failure = null;
     } catch (error) {
       const isOutage = error instanceof StoreError && error.retryable; // the node reports database outages itself
-      if (!isOutage && failure !== messageOf(error))
-        node.report('error', `the halt lease cannot be renewed: ${messageOf(error)}`);
-      failure = messageOf(error);
+      if (!isOutage && failure !== errorMessage(error))
+        node.report('error', `the halt lease cannot be renewed: ${errorMessage(error)}`);
+      failure = errorMessage(error);
     }
   });
   const isFresh = (): boolean => lease.until - performance.now() > fleet.leaseMs / 4;
@@ -155,14 +155,14 @@ function shareBudgets(
     // A failed read leaves the last reading to grow stale, which pauses the agents that have a budget.
     const accounts = isNeeded ? await readAccounts(node).catch(() => null) : null;
     if (accounts === null) return;
-    budgets.learn(accounts, readAt, node.view.nodes.filter(isLive).length);
-    exhausted = [...accounts].flatMap(([who, all]) => {
+    budgets.recordReading(accounts, readAt, node.view.nodes.filter(isLive).length);
+    exhausted = [...accounts].flatMap(([budgetName, all]) => {
       const [{ limit }] = [...all.values()] as [Account];
-      return totalBudget(all.values(), limit, Date.now()).exhausted ? [who] : [];
+      return totalBudget(all.values(), limit, Date.now()).exhausted ? [budgetName] : [];
     });
   });
   node.monitor({
-    degraded: () => exhausted.map((who) => `budget-exhausted: the budget of ${who === WHOLE ? 'the fleet' : who} is used up`),
+    degraded: () => exhausted.map((budgetName) => `budget-exhausted: the budget of ${budgetName === WHOLE ? 'the fleet' : budgetName} is used up`),
     metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
   });
   return {
@@ -171,8 +171,8 @@ function shareBudgets(
       const shared = budgets.of(host, closed);
       return {
         ...shared,
-        confirm: (who, limit) => budgets.confirm(who, limit),
-        pausedUntil: (...asked) => ((isNeeded = true), shared.pausedUntil(...asked)),
+        confirm: (budgetName, limit) => budgets.confirm(budgetName, limit),
+        pausedUntil: (...args) => ((isNeeded = true), shared.pausedUntil(...args)),
       };
     },
   };

@@ -1,17 +1,17 @@
 /** Reads the status of a clustered fleet from its database, and asks its nodes for their health and metrics. */
 import { basename } from 'node:path';
 import { haltedState } from '../../../../core/protocol/halt-levels.ts';
-import { DEAD_TABLE, type DeadLetter, HOST_ROOM } from '../../../../core/contracts/host.ts';
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../../core/contracts/host.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
-import { rowOf } from '../../../../platform/halt/orders.ts';
+import { toHaltRow } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
 import type { ControlAnswer } from '../../../../runtime/embedded/index.ts';
 import type { UnreachedRegion } from '../../../../runtime/postgres/index.ts';
 import { type BudgetStatus, totalBudget } from '../../../flow/core/budgets.ts';
-import { FLOW_ROOM, WHOLE } from '../../../flow/core/plan.ts';
+import { FLOW_ACTOR, WHOLE } from '../../../flow/core/plan.ts';
 import { readStatus, STATUS_TABLES } from '../../../flow/core/status.ts';
 import type { FlowHalt } from '../../../flow/halt-state.ts';
-import type { FlowReading } from '../../../flow/inspect.ts';
+import type { FlowSnapshot } from '../../../flow/inspect.ts';
 import { partitionCount, partitionHost } from '../../names.ts';
 import { mergeStatus } from '../../partition/status.ts';
 import type { ClusterClient } from '../client.ts';
@@ -36,7 +36,7 @@ export interface PartitionRow {
 
 export interface ClusterStatus {
   /** The status of all partitions combined. `nodes` lists the live nodes. */
-  readonly flow: FlowReading & { readonly nodes: readonly string[] };
+  readonly flow: FlowSnapshot & { readonly nodes: readonly string[] };
   readonly nodes: readonly NodeInfo[];
   readonly partitions: readonly PartitionRow[];
   readonly halts: readonly HaltRow[];
@@ -50,8 +50,8 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   const [nodes, owners, stored, dead, log, accounts, { unreached }] = await Promise.all([
     link.nodes(),
     link.owners(),
-    readPartitions(link, FLOW_ROOM, STATUS_TABLES),
-    readPartitions(link, HOST_ROOM, [DEAD_TABLE]),
+    readPartitions(link, FLOW_ACTOR, STATUS_TABLES),
+    readPartitions(link, HOST_ACTOR, [DEAD_TABLE]),
     ClusterHaltLog.open(database).then((halts) => halts.read()),
     readAccounts(link),
     link.stores(),
@@ -59,16 +59,16 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
   const statuses = new Map(stored.map(({ name, records }) => [name, readStatus(records)?.status]));
   const merged = mergeStatus([...statuses.values()].filter((one) => one !== undefined));
   // Totals one budget over all partitions, as of now, because a stored account may belong to a window that has since ended.
-  const budgetOf = (who: string): BudgetStatus | null => {
-    const own = [...(accounts.get(who)?.values() ?? [])];
+  const budgetStatus = (budgetName: string): BudgetStatus | null => {
+    const own = [...(accounts.get(budgetName)?.values() ?? [])];
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
   };
-  const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetOf(agent.name) }));
+  const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetStatus(agent.name) }));
   const letters = Map.groupBy(
     dead.flatMap(({ records }) => records),
     ({ value }) => basename((value as unknown as DeadLetter).audience),
   );
-  const halts = log.inForce(null).map((one) => rowOf(one, log));
+  const halts = log.inForce(null).map((one) => toHaltRow(one, log));
   const partitions = Array.from({ length: partitionCount(fleet, owners) }, (_, number): PartitionRow => {
     const name = partitionHost(fleet.name, number);
     const node = owners.find(({ host }) => host === name)?.node ?? null;
@@ -84,9 +84,9 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     name: fleet.name,
     pid: null,
     nodes: nodes.filter(isLive).map(({ name }) => name),
-    halt: haltOf(halts, fleet.name, agents),
+    halt: fleetHaltState(halts, fleet.name, agents),
     asOf: Math.max(0, ...stored.map(({ asOf }) => asOf)),
-    status: { ...merged, agents, budget: budgetOf(WHOLE) },
+    status: { ...merged, agents, budget: budgetStatus(WHOLE) },
     letters: Object.fromEntries([...letters].map(([agent, own]) => [agent, own.length])),
   };
   return { flow, nodes, partitions, halts, unreached };
@@ -94,7 +94,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
 
 /** Returns the partitions that were ever opened, and the names of their agents. */
 export async function readOutlines(link: ClusterClient): Promise<{ partitions: StoredPartition[]; agents: string[] }> {
-  const partitions = await readPartitions(link, FLOW_ROOM, ['outline']);
+  const partitions = await readPartitions(link, FLOW_ACTOR, ['outline']);
   const agents = partitions.flatMap(({ records }) => readStatus(records)?.status.agents.map(({ name }) => name) ?? []);
   return { partitions, agents: [...new Set(agents)] };
 }
@@ -116,7 +116,7 @@ export function askNodes(link: ClusterLink, nodes: readonly NodeInfo[], verb: 'h
 }
 
 /** Summarizes the halts that apply to the whole fleet or to a part of it. `halts` must be sorted with the most severe first. */
-function haltOf(halts: readonly HaltRow[], fleet: string, agents: readonly { readonly name: string }[]): FlowHalt | null {
+function fleetHaltState(halts: readonly HaltRow[], fleet: string, agents: readonly { readonly name: string }[]): FlowHalt | null {
   const whole = ['global', 'host/flow', `host/flow/${fleet}`, `agent/${fleet}`];
   const parts = new Set(agents.flatMap(({ name }) => [`agent/${name}`, `agent/${fleet}:${name}`]));
   return haltedState(

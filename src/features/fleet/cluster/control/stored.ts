@@ -33,7 +33,7 @@ export interface StoredPartition {
  */
 export async function readPartitions(
   link: Link,
-  room: string,
+  actor: string,
   tables: readonly string[],
   count: number = PARTITIONS_MAX,
 ): Promise<StoredPartition[]> {
@@ -45,7 +45,7 @@ export async function readPartitions(
       `SELECT h.host, h.id, h.committed_at AS at, r."table", r.key, r.version, r.value FROM skein.host h
       LEFT JOIN skein.record r ON r.host = h.id AND r.room = $2 AND r."table" = ANY($3)
       WHERE h.realm = 'flow' AND h.host = ANY($1)`,
-      [names.map((name) => hostId('flow', name)), room, tables],
+      [names.map((name) => hostId('flow', name)), actor, tables],
     );
   const { databases } = await link.stores();
   const rows = (await Promise.all(databases.map(read))).flatMap((own, i) =>
@@ -77,8 +77,8 @@ export async function readAccounts(link: Omit<Link, 'stores'>): Promise<Map<stri
   const cipher = await link.cipher();
   const all = new Map<string, Map<string, Account>>();
   for (const { name, accounts } of rows)
-    for (const [who, text] of Object.entries(accounts))
-      all.set(who, (all.get(who) ?? new Map<string, Account>()).set(name, JSON.parse(cipher?.decrypt(text) ?? text) as Account));
+    for (const [budgetName, text] of Object.entries(accounts))
+      all.set(budgetName, (all.get(budgetName) ?? new Map<string, Account>()).set(name, JSON.parse(cipher?.decrypt(text) ?? text) as Account));
   return all;
 }
 

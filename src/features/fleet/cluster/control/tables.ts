@@ -5,7 +5,7 @@
 import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
 
 // Signed documents are stored as text, because `jsonb` would reject U+0000 in a halt's reason.
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.control (one boolean PRIMARY KEY DEFAULT true CHECK (one), id text NOT NULL);
   INSERT INTO skein.control (id) VALUES (encode(sha256((random()::text || clock_timestamp()::text)::bytea), 'hex'));
   CREATE TABLE skein.control_halt (epoch integer PRIMARY KEY, signed text NOT NULL, origin text UNIQUE);
@@ -18,5 +18,5 @@ const STEPS = [
 ];
 
 export function migrateControl(database: Database): Promise<void> {
-  return migrate(database, 'control', STEPS);
+  return migrate(database, 'control', MIGRATIONS);
 }

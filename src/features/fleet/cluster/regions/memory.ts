@@ -9,8 +9,8 @@ const RECALL_LIMIT = 20; // the default `limit` of a recall
 export function regionalMemory(own: RecallStore, fleet: RecallStore): RecallStore {
   return {
     pending: own.pending,
-    learn: (...asked) => own.learn(...asked),
-    change: (id, ...asked) => (own.read(id) === null && fleet.read(id) !== null ? fleet : own).change(id, ...asked),
+    learn: (...args) => own.learn(...args),
+    change: (id, ...args) => (own.read(id) === null && fleet.read(id) !== null ? fleet : own).change(id, ...args),
     read: (id) => own.read(id) ?? fleet.read(id),
     catchUp: async (signal) => void (await Promise.all([own.catchUp?.(signal), fleet.catchUp?.(signal)])),
     async search(request, caller) {

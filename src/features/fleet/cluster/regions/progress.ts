@@ -7,27 +7,27 @@ import { StoreError } from '../../../../core/ports/index.ts';
 import { FLEET_REALM, OF_FLEET } from '../../../../runtime/postgres/history-rows.ts';
 import type { Queryable } from '../../../../runtime/postgres/index.ts';
 import { BUDGET_TABLE } from '../../../flow/core/budgets.ts';
-import { FLOW_ROOM } from '../../../flow/core/plan.ts';
+import { FLOW_ACTOR } from '../../../flow/core/plan.ts';
 
-const OWN = `
+const SELECT_PROGRESS = `
   SELECT name, incarnation, commit_sequence AS sequence, (
     SELECT coalesce(jsonb_object_agg(convert_from(key, 'UTF8'), value), '{}') FROM skein.record r
-    WHERE r.host = h.id AND room = '${FLOW_ROOM}' AND "table" = '${BUDGET_TABLE}'
+    WHERE r.host = h.id AND room = '${FLOW_ACTOR}' AND "table" = '${BUDGET_TABLE}'
   ) AS accounts FROM skein.host h WHERE ${OF_FLEET}`;
 
 // Keeps only the newest values. Every node of the region copies, so an older reading may arrive later.
-const COPY = `
+const UPSERT_PROGRESS = `
   INSERT INTO skein.cluster_progress AS p
   SELECT $1, * FROM jsonb_to_recordset($2) AS given (name text, incarnation bigint, sequence bigint, accounts jsonb) ORDER BY name
   ON CONFLICT (fleet, name) DO UPDATE SET incarnation = excluded.incarnation, sequence = excluded.sequence, accounts = excluded.accounts
   WHERE (excluded.incarnation, excluded.sequence) > (p.incarnation, p.sequence)`;
 
 /** Returns a function that copies the progress of a region to the main database, if it has changed. */
-export function progressCopier(own: Queryable, main: Queryable, fleet: string): () => Promise<void> {
+export function progressCopier(regional: Queryable, main: Queryable, fleet: string): () => Promise<void> {
   let copied = '[]';
   return async () => {
-    const rows = JSON.stringify(await own.query(`${OWN} ORDER BY name`, [FLEET_REALM, fleet]));
-    if (rows !== copied) await main.query(COPY, [fleet, rows]);
+    const rows = JSON.stringify(await regional.query(`${SELECT_PROGRESS} ORDER BY name`, [FLEET_REALM, fleet]));
+    if (rows !== copied) await main.query(UPSERT_PROGRESS, [fleet, rows]);
     copied = rows;
   };
 }
@@ -38,12 +38,12 @@ export function readStoredAccounts(
   fleet: string,
 ): Promise<{ readonly name: string; readonly accounts: Readonly<Record<string, string>> }[]> {
   const copies = 'SELECT name, accounts FROM skein.cluster_progress WHERE fleet = $2';
-  return main.query(`SELECT name, accounts FROM (${OWN}) own UNION ALL ${copies}`, [FLEET_REALM, fleet]);
+  return main.query(`SELECT name, accounts FROM (${SELECT_PROGRESS}) own UNION ALL ${copies}`, [FLEET_REALM, fleet]);
 }
 
 /** Throws if the region's database lacks commits of the partition. Call it with the partition's row locked. */
-export async function checkProgress(own: Queryable, server: string, main: Queryable, fleet: string, name: string): Promise<void> {
-  const [row] = await own.query<{ incarnation: string; sequence: string }>(`${OWN} AND name = $3`, [FLEET_REALM, fleet, name]);
+export async function checkProgress(regional: Queryable, server: string, main: Queryable, fleet: string, name: string): Promise<void> {
+  const [row] = await regional.query<{ incarnation: string; sequence: string }>(`${SELECT_PROGRESS} AND name = $3`, [FLEET_REALM, fleet, name]);
   const later = 'SELECT 1 FROM skein.cluster_progress WHERE fleet = $1 AND name = $2 AND (incarnation, sequence) > ($3, $4)';
   if ((await main.query(later, [fleet, name, row!.incarnation, row!.sequence])).length > 0)
     throw new StoreError(

@@ -8,7 +8,7 @@ import { type Database, migrate, migrateHistory, type Queryable } from '../../..
 import { storedFleets } from '../settings.ts';
 import type { FleetSettings } from '../types.ts';
 
-const STEPS = [
+const MIGRATIONS = [
   'CREATE TABLE skein.region_store (fleet text PRIMARY KEY, fleet_id text NOT NULL, region text NOT NULL, id text NOT NULL)',
 ];
 
@@ -34,20 +34,20 @@ export function readRegions(main: Queryable, fleet: string): Promise<Region[]> {
  * Records where a new region is stored: in `own`, or in the main database if that is null. Throws if the region is already stored
  * elsewhere.
  */
-export async function settleRegion(main: Database, fleet: FleetSettings, name: string, own: Database | null): Promise<Region> {
+export async function registerRegion(main: Database, fleet: FleetSettings, name: string, own: Database | null): Promise<Region> {
   const find = async (): Promise<Region | undefined> => (await readRegions(main, fleet.name)).find((one) => one.name === name);
   if ((await find()) === undefined) {
-    const [id, database] = own === null ? [null, null] : [await mark(own, fleet, name), own.name];
+    const [id, database] = own === null ? [null, null] : [await markRegionDatabase(own, fleet, name), own.name];
     const insert = 'INSERT INTO skein.cluster_region VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
     await main.query(insert, [fleet.name, name, id, database]);
   }
   const region = (await find())!;
   if (own !== null) await checkRegion(own, own.name, fleet, region);
-  else if (region.id !== null) throw failed(`this node is in the region ${name}, but ${missingUrl(region)}`);
+  else if (region.id !== null) throw regionError(`this node is in the region ${name}, but ${describeMissingUrl(region)}`);
   return region;
 }
 
-export function missingUrl({ name, database }: Region): string {
+export function describeMissingUrl({ name, database }: Region): string {
   return `has no URL for its database (${database}): pass --region-store ${name}=URL, or set SKEIN_REGION_STORES`;
 }
 
@@ -55,27 +55,27 @@ export function missingUrl({ name, database }: Region): string {
 export async function checkRegion(within: Queryable, server: string, fleet: FleetSettings, region: Region): Promise<void> {
   const { name, id, database } = region;
   if (id === null)
-    throw failed(
+    throw regionError(
       `the region ${name} of the fleet ${fleet.name} has stored its data in the main database, and cannot be moved: leave out --region-store ${name}, or create a new fleet`,
     );
   const marker = await readMarker(within, fleet.name);
   if (marker?.id === id) return;
-  throw failed(
-    `PostgreSQL at ${server} is not the database of the region ${name}: ${describe(marker, fleet)}; pass the URL of the database that was first used (${database}), or restore that one`,
+  throw regionError(
+    `PostgreSQL at ${server} is not the database of the region ${name}: ${describeMarker(marker, fleet)}; pass the URL of the database that was first used (${database}), or restore that one`,
   );
 }
 
 /** Marks a database as belonging to the region, and returns its id. */
-async function mark(own: Database, fleet: FleetSettings, name: string): Promise<string> {
+async function markRegionDatabase(own: Database, fleet: FleetSettings, name: string): Promise<string> {
   const refused = (why: string): Error =>
-    failed(`PostgreSQL at ${own.name} cannot be the database of the region ${name}: ${why}; use a database of its own`);
+    regionError(`PostgreSQL at ${own.name} cannot be the database of the region ${name}: ${why}; use a database of its own`);
   if ((await storedFleets(own)).some((one) => one.name === fleet.name))
     throw refused(`it is the main database of a fleet ${fleet.name}`);
-  await migrate(own, 'region', STEPS);
+  await migrate(own, 'region', MIGRATIONS);
   const insert = 'INSERT INTO skein.region_store VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING';
   await own.query(insert, [fleet.name, fleet.id, name, randomUUID()]);
   const marker = (await readMarker(own, fleet.name))!;
-  if (marker.fleet_id !== fleet.id || marker.region !== name) throw refused(describe(marker, fleet));
+  if (marker.fleet_id !== fleet.id || marker.region !== name) throw refused(describeMarker(marker, fleet));
   await migrateHistory(own);
   return marker.id;
 }
@@ -87,13 +87,13 @@ async function readMarker(within: Queryable, fleet: string): Promise<Marker | un
     : (await within.query<Marker>('SELECT * FROM skein.region_store WHERE fleet = $1', [fleet]))[0];
 }
 
-function describe(marker: Marker | undefined, fleet: FleetSettings): string {
+function describeMarker(marker: Marker | undefined, fleet: FleetSettings): string {
   if (marker === undefined) return `it holds no region of the fleet ${fleet.name}`;
   return marker.fleet_id === fleet.id
     ? `it was set up for the region ${marker.region}`
     : `it belongs to another fleet called ${fleet.name}`;
 }
 
-function failed(message: string): StoreError {
+function regionError(message: string): StoreError {
   return new StoreError('failed', message);
 }

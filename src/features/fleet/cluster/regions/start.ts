@@ -3,9 +3,9 @@
  * region (its `region` label) in that region's database.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage } from '../../../../core/kernel/index.ts';
 import { type Database, type FleetStores, migrateHistory, postgresBackend } from '../../../../runtime/postgres/index.ts';
-import { shardsOf } from '../../compose.ts';
+import { findShardSupport } from '../../compose.ts';
 import type { FleetDefinition } from '../../types.ts';
 import { checkDatabase } from '../admission.ts';
 import { openDatabase } from '../client.ts';
@@ -14,7 +14,7 @@ import { checkRegionUrls, type ClusterOptions } from '../options.ts';
 import { Leases } from '../roster.ts';
 import type { ClusterNode, LeasedHost, NodePlugin } from '../types.ts';
 import { checkProgress, progressCopier } from './progress.ts';
-import { checkRegion, readRegions, type Region, settleRegion } from './registry.ts';
+import { checkRegion, readRegions, type Region, registerRegion } from './registry.ts';
 import { RegionStores } from './stores.ts';
 
 /** A node's region, if the region has its own database. */
@@ -41,37 +41,37 @@ export async function startRegions(
 ): Promise<NodeRegions> {
   checkRegionUrls(regionStores);
   const { database: main, fleet } = node;
-  const [here, given] = [node.labels['region'], Object.keys(regionStores)];
+  const [nodeRegion, configuredRegions] = [node.labels['region'], Object.keys(regionStores)];
   const placed = agents.map(({ plan }) => plan.placement?.['region']);
   const warn = (detail: string): void => node.report('warn', detail);
   const stores = new RegionStores(main, fleet, regionStores, (url) => openDatabase(url, security, { onConnectionLimit: warn }));
   const regions: NodeRegions = { own: null, stores: () => stores.read(), place: (host) => host, close: () => stores.close() };
   try {
-    const [shard] = shardsOf(agents);
-    const stored = given.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
-    shard?.checkResidency(agents, [...given, ...stored.flatMap(({ name, id }) => (id === null ? [] : [name]))]);
+    const [shard] = findShardSupport(agents);
+    const stored = configuredRegions.length === 0 && shard === undefined ? [] : await readRegions(main, fleet.name);
+    shard?.checkResidency(agents, [...configuredRegions, ...stored.flatMap(({ name, id }) => (id === null ? [] : [name]))]);
     const known = stored.map(({ name }) => name);
-    const unknown = given.find((name) => !placed.includes(name) && !known.includes(name));
+    const unknown = configuredRegions.find((name) => !placed.includes(name) && !known.includes(name));
     if (unknown !== undefined)
       throw new InvalidOptionError(
         `the region ${unknown} is given a database, but no agent of the fleet ${fleet.name} has the placement region=${unknown}`,
       );
-    const database = here === undefined ? null : await stores.connect(here);
+    const database = nodeRegion === undefined ? null : await stores.connect(nodeRegion);
     if (database !== null) await checkDatabase(database, warn);
-    for (const name of given) await settleRegion(main, fleet, name, await stores.connect(name));
-    if (here === undefined) return regions;
-    const region = await settleRegion(main, fleet, here, database);
+    for (const name of configuredRegions) await registerRegion(main, fleet, name, await stores.connect(name));
+    if (nodeRegion === undefined) return regions;
+    const region = await registerRegion(main, fleet, nodeRegion, database);
     if (database === null) {
-      if (placed.includes(here))
-        node.report('warn', `the region ${here} has no database of its own, so its data is in PostgreSQL at ${main.name}`);
+      if (placed.includes(nodeRegion))
+        node.report('warn', `the region ${nodeRegion} has no database of its own, so its data is in PostgreSQL at ${main.name}`);
       return regions;
     }
     await migrateHistory(database);
-    const stopCopying = copyProgress(node, here, database);
+    const stopCopying = copyProgress(node, nodeRegion, database);
     return {
       ...regions,
-      own: { name: here, database },
-      place: (host) => (host.labels?.['region'] === here ? storedIn(database, region, node, host) : host),
+      own: { name: nodeRegion, database },
+      place: (host) => (host.labels?.['region'] === nodeRegion ? storedIn(database, region, node, host) : host),
       close: () => stopCopying().then(() => stores.close()),
     };
   } catch (error) {
@@ -117,7 +117,7 @@ function copyProgress(node: ClusterNode, region: string, database: Database): ()
   const running = (async () => {
     for (let isLast = false; !isLast;) {
       isLast = await sleep(READ_MS, false, { signal: stop.signal }).catch(() => true);
-      const problem = await copy().then(() => null, messageOf);
+      const problem = await copy().then(() => null, errorMessage);
       if (problem !== null && failure === null) node.report('warn', `the region ${region} cannot work: ${problem}`);
       failure = problem && `the region ${region} cannot work: ${problem}`;
     }

@@ -2,11 +2,11 @@
  * One process's connections to the databases of a clustered fleet: the main database, and those of the regions that the process
  * has a URL for.
  */
-import { InvalidOptionError, messageOf } from '../../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Database, FleetStores, UnreachedRegion } from '../../../../runtime/postgres/index.ts';
 import type { RegionUrls } from '../options.ts';
 import type { FleetSettings } from '../types.ts';
-import { checkRegion, missingUrl, readRegions, type Region } from './registry.ts';
+import { checkRegion, describeMissingUrl, readRegions, type Region } from './registry.ts';
 
 export class RegionStores {
   readonly #main: Database;
@@ -48,7 +48,7 @@ export class RegionStores {
   }
 
   async #reach(region: Region): Promise<Database | UnreachedRegion> {
-    let why = `this process ${missingUrl(region)}`;
+    let why = `this process ${describeMissingUrl(region)}`;
     try {
       const database = await this.connect(region.name);
       if (database !== null) {
@@ -56,14 +56,14 @@ export class RegionStores {
         return database;
       }
     } catch (error) {
-      why = messageOf(error);
+      why = errorMessage(error);
     }
-    const partitions = await this.#partitionsOf(region.name);
+    const partitions = await this.#regionPartitions(region.name);
     const names = partitions.length === 0 ? '' : ` (${partitions.join(', ')})`;
     return { region: region.name, partitions, problem: `the region ${region.name}${names} was not read: ${why}` };
   }
 
-  async #partitionsOf(region: string): Promise<string[]> {
+  async #regionPartitions(region: string): Promise<string[]> {
     const exists = await this.#main.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'fleet_partition'");
     const query = "SELECT name FROM skein.fleet_partition WHERE fleet = $1 AND placement->>'region' = $2 ORDER BY number";
     const rows = exists.length === 0 ? [] : await this.#main.query<{ name: string }>(query, [this.#fleet.name, region]);

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 import { type Credentials, readCredentials, requireTrustDomain } from './certificate.ts';
 import { enableEncryption, Keyring } from './keyring.ts';
@@ -53,7 +53,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   checkEncryption(options);
   const secret = memberSecret(options.directory);
   await changeSecurity(database, fleet, async (transaction, row) => {
-    await settleTrustDomain(transaction, row, credentials, options);
+    await enforceTrustDomain(transaction, row, credentials, options);
     await enroll(transaction, fleet, row.locked, { name, session, secret, spiffeId, token: security.joinToken });
   });
   const isFirst =
@@ -65,8 +65,8 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
 
   let problems: string[] = [];
   let isClosed = false;
-  let looking: Promise<void> | null = null;
-  const look = async (): Promise<void> => {
+  let polling: Promise<void> | null = null;
+  const poll = async (): Promise<void> => {
     const results = await Promise.allSettled([
       (async () => void readCredentials(security))(),
       (async () => {
@@ -84,10 +84,10 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
     }
     const before = problems;
     // Retryable errors are outages, which the heartbeat reports.
-    problems = errors.filter(({ retryable }) => !retryable).map(messageOf);
+    problems = errors.filter(({ retryable }) => !retryable).map(errorMessage);
     for (const problem of problems) if (!before.includes(problem)) options.onWarning(problem);
   };
-  const timer = setInterval(() => void (looking ??= look().finally(() => (looking = null))), WATCH_MS).unref();
+  const timer = setInterval(() => void (polling ??= poll().finally(() => (polling = null))), WATCH_MS).unref();
   const close = async (): Promise<void> => {
     isClosed = true;
     clearInterval(timer);
@@ -124,7 +124,7 @@ function checkEncryption({ fleet, security: { keySource, encrypt }, fields }: Ad
  * Checks the node's certificate against the fleet's trust domain. The first node that names a domain stores it for all, and it
  * can change only while no node is up.
  */
-async function settleTrustDomain(
+async function enforceTrustDomain(
   transaction: Queryable,
   { trustDomain: stored, hasLiveNodes }: SecurityRow,
   credentials: Credentials,

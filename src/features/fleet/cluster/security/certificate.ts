@@ -1,7 +1,7 @@
 /** Reads and checks the PEM files of a process, and takes its SPIFFE id from its certificate. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { messageOf, SkeinError } from '../../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import type { SecurityOptions } from './options.ts';
 
 const PEM = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
@@ -27,32 +27,32 @@ export function usesTls({ tlsCa, tlsCert, tlsKey }: SecurityOptions): boolean {
 export function readCredentials(options: SecurityOptions, now: number = Date.now()): Credentials {
   const { tlsCa, tlsCert, tlsKey, trustDomain } = options;
   if ((tlsCert === undefined) !== (tlsKey === undefined))
-    throw refusal('mutual TLS needs both a certificate and its key: set SKEIN_TLS_CERT and SKEIN_TLS_KEY');
+    throw certificateError('mutual TLS needs both a certificate and its key: set SKEIN_TLS_CERT and SKEIN_TLS_KEY');
   if (trustDomain !== undefined && (tlsCert === undefined || tlsCa === undefined))
-    throw refusal(`the trust domain ${trustDomain} requires a certificate: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
+    throw certificateError(`the trust domain ${trustDomain} requires a certificate: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
   const authorities = tlsCa === undefined ? null : readCertificates(tlsCa);
   if (authorities?.all.every((one) => one.validToDate.getTime() < now) === true)
-    throw refusal(`the certificate authority in ${tlsCa} expired on ${authorities.all[0]!.validToDate.toISOString()}`);
+    throw certificateError(`the certificate authority in ${tlsCa} expired on ${authorities.all[0]!.validToDate.toISOString()}`);
   const ca = authorities === null ? {} : { ca: authorities.text };
   if (tlsCert === undefined || tlsKey === undefined) return { pem: ca, spiffeId: null, expiresAt: null, untrusted: null };
 
   const chain = readCertificates(tlsCert);
   const leaf = chain.all[0]!;
   for (const { validFromDate: from, validToDate: to } of chain.all) {
-    if (to.getTime() < now) throw refusal(`the certificate ${tlsCert} expired on ${to.toISOString()}: renew it`);
+    if (to.getTime() < now) throw certificateError(`the certificate ${tlsCert} expired on ${to.toISOString()}: renew it`);
     if (from.getTime() > now)
-      throw refusal(`the certificate ${tlsCert} is not valid before ${from.toISOString()}: check this machine's clock`);
+      throw certificateError(`the certificate ${tlsCert} is not valid before ${from.toISOString()}: check this machine's clock`);
   }
-  const key = reading(`the private key ${tlsKey}`, () => readFileSync(tlsKey, 'utf8'));
-  if (!leaf.checkPrivateKey(reading(`the private key ${tlsKey}`, () => createPrivateKey(key))))
-    throw refusal(`the private key ${tlsKey} does not match the certificate ${tlsCert}`);
+  const key = withReadError(`the private key ${tlsKey}`, () => readFileSync(tlsKey, 'utf8'));
+  if (!leaf.checkPrivateKey(withReadError(`the private key ${tlsKey}`, () => createPrivateKey(key))))
+    throw certificateError(`the private key ${tlsKey} does not match the certificate ${tlsCert}`);
   const issuer = (leaf.issuer ?? '').replaceAll('\n', ', ');
   const credentials = {
     pem: { ...ca, cert: chain.text, key },
-    spiffeId: spiffeIdOf(leaf),
+    spiffeId: parseSpiffeId(leaf),
     expiresAt: leaf.validToDate.getTime(),
     untrusted:
-      authorities === null || leadsTo(chain.all, authorities.all)
+      authorities === null || chainsTo(chain.all, authorities.all)
         ? null
         : `the certificate ${tlsCert} is not trusted: its issuer (${issuer}) is not an authority in ${tlsCa}`,
   };
@@ -64,31 +64,31 @@ export function requireTrustDomain(domain: string, credentials: Credentials, { t
   const { spiffeId, untrusted } = credentials;
   const required = `the trust domain ${domain} is required`;
   if (tlsCa === undefined || tlsCert === undefined)
-    throw refusal(`${required}: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
-  if (untrusted !== null) throw refusal(untrusted);
-  if (spiffeId === null) throw refusal(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
+    throw certificateError(`${required}: set SKEIN_TLS_CA, SKEIN_TLS_CERT and SKEIN_TLS_KEY`);
+  if (untrusted !== null) throw certificateError(untrusted);
+  if (spiffeId === null) throw certificateError(`${required}, but the certificate ${tlsCert} has no SPIFFE id as its only URI SAN`);
   if (!spiffeId.startsWith(`spiffe://${domain}/`))
-    throw refusal(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
+    throw certificateError(`${required}, but the certificate ${tlsCert} is for ${spiffeId}`);
 }
 
 /**
  * Returns the certificate's SPIFFE id, or null. An X.509-SVID has exactly one URI SAN. Node escapes the commas inside a name, so
  * splitting at them is safe.
  */
-function spiffeIdOf({ subjectAltName = '' }: X509Certificate): string | null {
+function parseSpiffeId({ subjectAltName = '' }: X509Certificate): string | null {
   const uris = subjectAltName.split(', ').filter((name) => name.startsWith('URI:'));
   return (uris.length === 1 ? /^URI:(spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)$/.exec(uris[0]!)?.[1] : null) ?? null;
 }
 
-function leadsTo(chain: readonly X509Certificate[], authorities: readonly X509Certificate[]): boolean {
+function chainsTo(chain: readonly X509Certificate[], authorities: readonly X509Certificate[]): boolean {
   const [first, ...rest] = chain;
   const hasIssued = (issuer: X509Certificate): boolean =>
     issuer.ca && first!.checkIssued(issuer) && first!.verify(issuer.publicKey);
-  return authorities.some(hasIssued) || (rest.length > 0 && hasIssued(rest[0]!) && leadsTo(rest, authorities));
+  return authorities.some(hasIssued) || (rest.length > 0 && hasIssued(rest[0]!) && chainsTo(rest, authorities));
 }
 
 function readCertificates(path: string): { readonly text: string; readonly all: readonly X509Certificate[] } {
-  return reading(`the certificate ${path}`, () => {
+  return withReadError(`the certificate ${path}`, () => {
     const text = readFileSync(path, 'utf8');
     const all = (text.match(PEM) ?? []).map((pem) => new X509Certificate(pem));
     if (all.length === 0) throw new Error('it holds no PEM certificate');
@@ -96,14 +96,14 @@ function readCertificates(path: string): { readonly text: string; readonly all: 
   });
 }
 
-function reading<T>(what: string, read: () => T): T {
+function withReadError<T>(what: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw refusal(`cannot read ${what}: ${messageOf(error)}`);
+    throw certificateError(`cannot read ${what}: ${errorMessage(error)}`);
   }
 }
 
-function refusal(message: string): SkeinError {
+function certificateError(message: string): SkeinError {
   return new SkeinError('certificate', message);
 }

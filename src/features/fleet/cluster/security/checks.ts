@@ -2,7 +2,7 @@
  * Checks a cluster process's TLS certificate and its master key for encryption at rest, for `skein doctor`. Failures are
  * returned, never thrown.
  */
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
 import { Keyring } from './keyring.ts';
@@ -28,7 +28,7 @@ export function checkCertificate(security: SecurityOptions = {}): SecurityCheck[
       { name: 'certificate', ok: true, detail: untrusted === null ? found : `${found}; only the servers can check its issuer` },
     ];
   } catch (error) {
-    return [{ name: 'certificate', ok: false, detail: messageOf(error) }];
+    return [{ name: 'certificate', ok: false, detail: errorMessage(error) }];
   }
 }
 
@@ -47,6 +47,6 @@ export async function checkKey(
     await master.unwrap(await master.wrap(new Uint8Array(32)));
     return [{ name: 'key', ok: true, detail: `the master key ${keySource} is usable, and nothing is encrypted under it yet` }];
   } catch (error) {
-    return [{ name: 'key', ok: false, detail: messageOf(error) }];
+    return [{ name: 'key', ok: false, detail: errorMessage(error) }];
   }
 }

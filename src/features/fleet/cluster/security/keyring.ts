@@ -7,7 +7,7 @@
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
-import { bufferOf, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
+import { asBuffer, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 import { type MasterKey, masterKey } from './master-key.ts';
 import { fieldSealer, openSealed, sealWhole } from './sealed-json.ts';
@@ -49,7 +49,7 @@ export class Keyring implements StoreCipher {
     await migrateSecurity(database);
     const [first] = await readKeys(database, fleet);
     if (first === undefined) return null;
-    if (source === undefined) throw keyRequired(fleet, first.source);
+    if (source === undefined) throw keyMissingError(fleet, first.source);
     const keyring = new Keyring(database, fleet, masterKey(source), fields);
     await keyring.refresh();
     return keyring;
@@ -83,13 +83,13 @@ export class Keyring implements StoreCipher {
   }
 
   async decryptBytes(sealed: Uint8Array): Promise<Buffer> {
-    const bytes = bufferOf(sealed);
-    if (numberOf(bytes) > this.#newest) await this.refresh();
+    const bytes = asBuffer(sealed);
+    if (dataKeyNumber(bytes) > this.#newest) await this.refresh();
     return this.#open(bytes);
   }
 
   #open(sealed: Buffer): Buffer {
-    const number = numberOf(sealed);
+    const number = dataKeyNumber(sealed);
     const opened = this.#keys.get(number)?.open(sealed.subarray(NUMBER_BYTES), sealed.subarray(0, NUMBER_BYTES));
     if (opened != null) return opened.plain;
     const why = this.#keys.has(number) ? 'it was changed' : `its data key ${number} is unknown`;
@@ -122,7 +122,7 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   const rows = await readKeys(database, fleet);
   if (rows.length === 0)
     throw new SkeinError('not-encrypted', `the fleet ${fleet} is not encrypted: start its nodes with SKEIN_KEY_SOURCE`);
-  if (source === undefined) throw keyRequired(fleet, rows[0]!.source);
+  if (source === undefined) throw keyMissingError(fleet, rows[0]!.source);
   const [before, after] = [masterKey(source), masterKey(to ?? source)];
   const keys = await Promise.all(rows.map(async (row) => ({ number: row.number, key: await unwrap(before, fleet, row) })));
   if (to === undefined) keys.push({ number: rows.at(-1)!.number + 1, key: randomBytes(32) });
@@ -142,7 +142,7 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   return keys.at(-1)!.number;
 }
 
-function keyRequired(fleet: string, source: string): SkeinError {
+function keyMissingError(fleet: string, source: string): SkeinError {
   const fix = 'set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY';
   return new SkeinError(
     'key-missing',
@@ -169,6 +169,6 @@ async function insertKey(transaction: Queryable, fleet: string, { number, source
   );
 }
 
-function numberOf(sealed: Buffer): number {
+function dataKeyNumber(sealed: Buffer): number {
   return sealed.length < NUMBER_BYTES ? 0 : sealed.readUInt32BE(0);
 }

@@ -1,5 +1,5 @@
 /** The master key, which wraps a fleet's data keys: 32 bytes in a variable or a file, or a key of Vault's transit engine. */
-import { InvalidOptionError, messageOf, SkeinError } from '../../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
 import { keyMissing, localMasterKey } from '../../../../runtime/embedded/crypto/master-key.ts';
 import { isKeySource } from './options.ts';
 
@@ -73,6 +73,6 @@ async function askVault(source: string, path: string, body: object): Promise<Vau
     });
     return { ...((await response.json().catch(() => null)) as object | null), status: response.status };
   } catch (error) {
-    throw keyMissing(source, `Vault at ${url.origin} cannot be reached (${messageOf((error as Error).cause ?? error)})`);
+    throw keyMissing(source, `Vault at ${url.origin} cannot be reached (${errorMessage((error as Error).cause ?? error)})`);
   }
 }

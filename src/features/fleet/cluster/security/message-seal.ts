@@ -6,7 +6,7 @@
  * A sealed message is the key's generation (u32), the time on the database's clock (u48), and the output of `StreamKey.seal`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { bufferOf, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
+import { asBuffer, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 
 const HEADER_BYTES = 10;
 const AGE_MS_MAX = 60_000;
@@ -61,14 +61,14 @@ export class ClusterSeal {
     const header = Buffer.alloc(HEADER_BYTES);
     header.writeUInt32BE(this.#generation);
     header.writeUIntBE(this.#now(), 4, 6);
-    return Buffer.concat([header, this.#key.seal(message, associated(header, context))]);
+    return Buffer.concat([header, this.#key.seal(message, associatedData(header, context))]);
   }
 
   async open(sealed: Uint8Array, context: string): Promise<Uint8Array> {
-    const bytes = bufferOf(sealed);
+    const bytes = asBuffer(sealed);
     const header = bytes.subarray(0, HEADER_BYTES);
     if (header.length === HEADER_BYTES && header.readUInt32BE() > this.#generation) await this.#refreshAfter(REREAD_MS);
-    const opened = this.#key.open(bytes.subarray(HEADER_BYTES), associated(header, context));
+    const opened = this.#key.open(bytes.subarray(HEADER_BYTES), associatedData(header, context));
     if (opened === null) throw new Error("the message is not sealed with the fleet's present key");
     const time = header.readUIntBE(4, 6);
     if (time < this.#horizon || Math.abs(this.#now() - time) > AGE_MS_MAX)
@@ -106,6 +106,6 @@ export class ClusterSeal {
   }
 }
 
-function associated(header: Uint8Array, context: string): Buffer {
+function associatedData(header: Uint8Array, context: string): Buffer {
   return Buffer.concat([header, Buffer.from(context)]);
 }

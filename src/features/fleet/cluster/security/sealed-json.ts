@@ -24,9 +24,9 @@ export function fieldSealer(names: readonly string[], seal: (text: string) => st
   const keys = new Set(names.map((name) => JSON.stringify(name)));
   // In JSON that is nested inside a string, a property name is followed by an escaped quote.
   const nested = [...keys].map((key) => `${key.slice(1, -1)}\\`);
-  const signs = [PREFIX, ...keys, ...nested];
+  const markers = [PREFIX, ...keys, ...nested];
   const sealFields = (json: string): string => {
-    if (!signs.some((sign) => json.includes(sign))) return json;
+    if (!markers.some((sign) => json.includes(sign))) return json;
     let [result, copied] = ['', 0];
     for (let start = json.indexOf('"'); start !== -1;) {
       let end = stringEnd(json, start);

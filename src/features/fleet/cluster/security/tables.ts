@@ -4,7 +4,7 @@
  */
 import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 
-const STEPS = [
+const MIGRATIONS = [
   `CREATE TABLE skein.security_fleet (
     fleet text PRIMARY KEY, locked boolean NOT NULL DEFAULT false, trust_domain text,
     generation integer NOT NULL DEFAULT 0, message_key text
@@ -44,7 +44,7 @@ export interface SecurityRow {
 
 /** Creates or upgrades the tables. The cluster's own tables must already exist. */
 export function migrateSecurity(database: Database): Promise<void> {
-  return migrate(database, 'security', STEPS);
+  return migrate(database, 'security', MIGRATIONS);
 }
 
 /**

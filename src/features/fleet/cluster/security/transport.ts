@@ -31,13 +31,13 @@ export async function openSecureDatabase(options: DatabaseOptions, security: Sec
 }
 
 /** Adds the TLS files and credentials to a NATS address. The address's own settings take precedence. */
-export function securePlace(nats: string | NatsPlace, security: SecurityOptions = {}): NatsPlace {
+export function withNatsSecurity(nats: string | NatsPlace, security: SecurityOptions = {}): NatsPlace {
   const { tlsCa: ca, tlsCert: certificate, tlsKey: key, natsCreds: creds, natsNkey: nkey } = security;
   const place = typeof nats === 'string' ? { servers: nats } : nats;
-  const tls = { ...defined({ ca, certificate, key }), ...place.tls, minVersion: 'TLSv1.3' } as const;
-  return { ...defined({ creds, nkey }), ...place, ...(usesTls(security) ? { tls } : {}) };
+  const tls = { ...omitUndefined({ ca, certificate, key }), ...place.tls, minVersion: 'TLSv1.3' } as const;
+  return { ...omitUndefined({ creds, nkey }), ...place, ...(usesTls(security) ? { tls } : {}) };
 }
 
-function defined(values: Readonly<Record<string, string | undefined>>): Record<string, string> {
+function omitUndefined(values: Readonly<Record<string, string | undefined>>): Record<string, string> {
   return Object.fromEntries(Object.entries(values).filter((pair): pair is [string, string] => pair[1] !== undefined));
 }

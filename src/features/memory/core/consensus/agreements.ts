@@ -9,11 +9,11 @@ import { type memory, memoryConsensus } from '../../../../core/contracts/index.t
 import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/index.ts';
 import type { Effects, Outcome, StoredRecord } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
-import { wholeOf } from '../access.ts';
-import type { EngramScope, Refreshed } from '../engram-scope.ts';
-import { type Handling, type Heard, on, type Part, type Turn } from '../part.ts';
-import type { Scopes } from '../scopes.ts';
-import { type Group, memberIndex, type Proposal, proposalOf, slotOf } from './group.ts';
+import { baseScopeName } from '../access.ts';
+import type { EntryScope, EntryChanges } from '../engram-scope.ts';
+import { type MessageHandler, type MessageTurn, on, type MemoryPart, type Turn } from '../part.ts';
+import type { ScopeRegistry } from '../scopes.ts';
+import { type Group, memberIndex, type Proposal, buildProposal, slotId } from './group.ts';
 import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 
 /** The ids of the proposals that this member has neither signed nor seen lose. */
@@ -26,7 +26,7 @@ const ACTIVE_MAX = 8; // slots that this member starts at a time: with more, a b
 const INQUIRE_MS: Millis = 2000;
 
 /** The status of one proposal, as this member knows it. */
-export interface Standing {
+export interface ProposalStatus {
   readonly isAgreed: boolean;
   /** The members whose signatures the proposal has. */
   readonly signers: readonly string[];
@@ -36,10 +36,10 @@ export interface Standing {
   readonly obstacles: readonly string[];
 }
 
-export class Agreements implements Part {
+export class Agreements implements MemoryPart {
   readonly name = 'consensus';
-  readonly handles: readonly Handling[] = [on(memoryConsensus.ConsensusEvent, (data, heard) => this.#receive(data, heard))];
-  readonly #scopes: Scopes;
+  readonly handles: readonly MessageHandler[] = [on(memoryConsensus.ConsensusEvent, (data, incoming) => this.#receive(data, incoming))];
+  readonly #scopes: ScopeRegistry;
   readonly #group: Group;
   readonly #crypto: Crypto;
   readonly #keys: KeyPair;
@@ -56,7 +56,7 @@ export class Agreements implements Part {
   readonly #misconfigured: Set<string> = new Set();
   #hasJoined = false;
 
-  constructor(scopes: Scopes, group: Group, host: string, primitives: Crypto, keys: KeyPair) {
+  constructor(scopes: ScopeRegistry, group: Group, host: string, primitives: Crypto, keys: KeyPair) {
     this.#scopes = scopes;
     this.#group = group;
     this.#crypto = primitives;
@@ -84,9 +84,9 @@ export class Agreements implements Part {
     return !this.#hasJoined;
   }
 
-  changed({ engrams, gone }: Pick<Refreshed, 'engrams' | 'gone'>, turn: Turn | null): void {
+  changed({ engrams, gone }: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
     if (turn === null) return;
-    const universal = engrams.filter(({ scope }) => wholeOf(scope) === 'universal').map(({ id }) => id);
+    const universal = engrams.filter(({ scope }) => baseScopeName(scope) === 'universal').map(({ id }) => id);
     for (const id of [...universal, ...gone.filter((each) => this.#pending.has(each))]) {
       turn.out.timer(MEMORY_KEY + id, turn.now);
       if (this.#pending.has(id)) continue;
@@ -97,7 +97,7 @@ export class Agreements implements Part {
 
   timer(key: string, turn: Turn): void {
     if (key === JOIN_KEY) this.#join(turn);
-    else if (key.startsWith(MEMORY_KEY)) this.#consider(key.slice(MEMORY_KEY.length), turn);
+    else if (key.startsWith(MEMORY_KEY)) this.#processProposal(key.slice(MEMORY_KEY.length), turn);
     else {
       this.#slots.timer(key.slice(SLOT_KEY.length), turn);
       this.#proceed(key.slice(SLOT_KEY.length), turn);
@@ -113,7 +113,7 @@ export class Agreements implements Part {
   chain(question: string): readonly string[] {
     const ids = new Set<string>();
     for (let last: string | null = null; ;) {
-      last = this.#slots.decision(slotOf(this.#group, question, last))?.split(' ')[0] ?? null;
+      last = this.#slots.decision(slotId(this.#group, question, last))?.split(' ')[0] ?? null;
       if (last === null || ids.has(last)) return [...ids];
       ids.add(last);
     }
@@ -122,19 +122,19 @@ export class Agreements implements Part {
   /** Whether the group has decided on a memory that replaces this one. */
   isReplaced(id: string): boolean {
     const found = this.#find(id);
-    return found !== null && this.#slots.decision(slotOf(this.#group, found.proposal.question, id)) !== null;
+    return found !== null && this.#slots.decision(slotId(this.#group, found.proposal.question, id)) !== null;
   }
 
   /** Returns the proposal's status, or null if there is no such universal memory. */
-  standing(id: string): Standing | null {
+  proposalStatus(id: string): ProposalStatus | null {
     const found = this.#find(id);
     if (found === null) return null;
-    const { scope, engram, proposal } = found;
-    const decided = this.#slots.decision(slotOf(this.#group, proposal.question, proposal.replaces));
+    const { scope, engram: entry, proposal } = found;
+    const decided = this.#slots.decision(slotId(this.#group, proposal.question, proposal.replaces));
     const hasLost = decided !== null && decided !== `${id} ${proposal.statement}`;
     const { engineProblem } = this.#slots;
     return {
-      isAgreed: !engram.proposed,
+      isAgreed: !entry.proposed,
       signers: this.#signers(scope, id, proposal),
       winner: hasLost ? (this.chain(proposal.question).at(-1) ?? decided.split(' ')[0]!) : null,
       obstacles: [
@@ -146,14 +146,14 @@ export class Agreements implements Part {
 
   /** Derives all universal memories again. Those certified before the group existed become proposals. */
   #join({ out }: Turn): void {
-    for (const name of this.#scopes.withParts('universal'))
-      if (this.#scopes.get(name) !== null) this.#scopes.use(name, out).lookAgain();
+    for (const name of this.#scopes.withPartitions('universal'))
+      if (this.#scopes.get(name) !== null) this.#scopes.getForWrite(name, out).invalidateAll();
     this.#hasJoined = true;
     out.put(GROUP_TABLE, 'id', this.#group.id);
   }
 
-  #receive(message: memoryConsensus.ConsensusMessage, heard: Heard): null {
-    const { source } = heard.envelope;
+  #receive(message: memoryConsensus.ConsensusMessage, incoming: MessageTurn): null {
+    const { source } = incoming.envelope;
     const from = this.#group.members.findIndex(({ host }) => host === source);
     if (from === -1 || !this.#isMember) return null;
     if (message.group !== this.#group.id) {
@@ -162,39 +162,39 @@ export class Agreements implements Part {
     }
     this.#misconfigured.delete(source);
     // Start a queued slot when another member runs it. Members start slots in different orders and would otherwise deadlock.
-    if (this.#queued.has(message.slot)) this.#start(message.slot, heard);
-    this.#slots.receive(from, message, heard);
-    this.#proceed(message.slot, heard);
+    if (this.#queued.has(message.slot)) this.#start(message.slot, incoming);
+    this.#slots.receive(from, message, incoming);
+    this.#proceed(message.slot, incoming);
     return null;
   }
 
   /** Advances one proposal: waits for or starts its slot, signs it if it won, or drops it. */
-  #consider(id: string, turn: Turn): void {
+  #processProposal(id: string, turn: Turn): void {
     const found = this.#find(id);
     if (found === null || !this.#isMember) return this.#finish(id, turn);
-    const { scope, engram, proposal } = found;
+    const { scope, engram: entry, proposal } = found;
     const { question, replaces, statement } = proposal;
-    const slot = slotOf(this.#group, question, replaces);
+    const slot = slotId(this.#group, question, replaces);
     // A quorum of signatures proves the decision, even to a member that has lost its voting state.
-    const isNews = !engram.proposed && this.#slots.decision(slot) === null;
-    if (isNews && this.#signers(scope, id, proposal).length >= this.#group.quorum) {
+    const isUnrecordedDecision = !entry.proposed && this.#slots.decision(slot) === null;
+    if (isUnrecordedDecision && this.#signers(scope, id, proposal).length >= this.#group.quorum) {
       this.#slots.learn(slot, `${id} ${statement}`, turn);
       this.#proceed(slot, turn);
     }
     // Archive a replaced memory that arrived after its replacement, or that a replica restored.
-    if (!engram.archived && this.isReplaced(id)) this.#scopes.use(scope.name, turn.out).archive(id, true, turn.now);
+    if (!entry.archived && this.isReplaced(id)) this.#scopes.getForWrite(scope.name, turn.out).archive(id, true, turn.now);
     const chain = replaces === null ? [] : this.chain(question);
     if (replaces !== null && !chain.includes(replaces)) {
       // This member missed an earlier decision in the chain. Ask for it, because that memory may have been erased and never
       // arrive.
-      const missing = slotOf(this.#group, question, chain.at(-1) ?? null);
+      const missing = slotId(this.#group, question, chain.at(-1) ?? null);
       this.#wait(id, missing, turn);
       this.#slots.inquire(missing, turn);
       return turn.out.timer(MEMORY_KEY + id, turn.now + INQUIRE_MS);
     }
     const decided = this.#slots.decision(slot);
     // An archived memory does not compete. Otherwise, importing a fact's history could get an old value decided.
-    if (decided === null && !engram.archived) {
+    if (decided === null && !entry.archived) {
       this.#wait(id, slot, turn);
       if (this.#slots.isActive(slot) || this.#slots.activeCount < ACTIVE_MAX) this.#start(slot, turn);
       else this.#queued.add(slot);
@@ -209,7 +209,7 @@ export class Agreements implements Part {
     this.#queued.delete(slot);
     for (const id of this.#waiting.get(slot) ?? []) {
       const found = this.#find(id);
-      if (found === null || slotOf(this.#group, found.proposal.question, found.proposal.replaces) !== slot) continue;
+      if (found === null || slotId(this.#group, found.proposal.question, found.proposal.replaces) !== slot) continue;
       const isOwn = found.scope.wasCreatedWith(id, this.#keys.publicKey);
       this.#slots.propose(slot, `${id} ${found.proposal.statement}`, isOwn, turn);
     }
@@ -253,17 +253,17 @@ export class Agreements implements Part {
   /** Signs the winning proposal. The memory that it replaces is archived first, so that no replica shows both as agreed. */
   #sign(name: string, id: string, { statement, replaces }: Proposal, { now, out }: Turn): void {
     const replaced = replaces === null ? null : this.#find(replaces);
-    if (replaced !== null && !replaced.engram.archived) this.#scopes.use(replaced.scope.name, out).archive(replaces!, true, now);
+    if (replaced !== null && !replaced.engram.archived) this.#scopes.getForWrite(replaced.scope.name, out).archive(replaces!, true, now);
     const vote = [this.#keys.publicKey, this.#crypto.sign(this.#keys.secretKey, fromHex(statement)!)];
-    if (!this.#scopes.use(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
+    if (!this.#scopes.getForWrite(name, out).change(id, [{ field: 'votes', add: vote }], now).ok) return;
     out.audit({ kind: 'decision', body: { memory: 'certified', id, statement, protocol: this.#group.protocol } });
   }
 
-  #signers(scope: EngramScope, id: string, proposal: Proposal): readonly string[] {
+  #signers(scope: EntryScope, id: string, proposal: Proposal): readonly string[] {
     return this.#group.members.filter(({ key }) => this.#hasSigned(key, scope, id, proposal)).map(({ host }) => host);
   }
 
-  #hasSigned(key: string, scope: EngramScope, id: string, { statement }: Proposal): boolean {
+  #hasSigned(key: string, scope: EntryScope, id: string, { statement }: Proposal): boolean {
     const publicKey = fromHex(key)!;
     return scope.votes(id).some((vote) => {
       const [signer, signature] = Array.isArray(vote) ? (vote as readonly unknown[]) : [];
@@ -272,9 +272,9 @@ export class Agreements implements Part {
     });
   }
 
-  #find(id: string): { readonly scope: EngramScope; readonly engram: memory.EngramRecord; readonly proposal: Proposal } | null {
-    const scope = this.#scopes.of(id);
-    const engram = scope !== null && wholeOf(scope.name) === 'universal' ? scope.read(id) : null;
-    return engram === null ? null : { scope: scope!, engram, proposal: proposalOf(this.#group, engram) };
+  #find(id: string): { readonly scope: EntryScope; readonly engram: memory.EngramRecord; readonly proposal: Proposal } | null {
+    const scope = this.#scopes.findByEntryId(id);
+    const entry = scope !== null && baseScopeName(scope.name) === 'universal' ? scope.read(id) : null;
+    return entry === null ? null : { scope: scope!, engram: entry, proposal: buildProposal(this.#group, entry) };
   }
 }

@@ -31,7 +31,7 @@ export interface Proposal {
 
 export function makeGroup(protocol: Protocol, cards: Group['members'], quorum: number): Group {
   const members = cards.map(({ host, key }) => ({ host, key })).toSorted((a, b) => (a.key < b.key ? -1 : 1));
-  return { id: hashOf(['skein memory group 1', protocol, members, quorum]), protocol, members, quorum };
+  return { id: hashJson(['skein memory group 1', protocol, members, quorum]), protocol, members, quorum };
 }
 
 /**
@@ -42,31 +42,31 @@ export function memberIndex({ members }: Group, host: string, publicKey: Uint8Ar
   return members.findIndex((each) => each.host === host && each.key === hex(publicKey));
 }
 
-export function proposalOf(group: Group, engram: memory.EngramRecord): Proposal {
-  const { id, type, text, subject, relation, object, validFrom, validTo, links, events, document } = engram;
-  const question = questionOf(engram) ?? `memory ${id}`;
+export function buildProposal(group: Group, entry: memory.EngramRecord): Proposal {
+  const { id, type, text, subject, relation, object, validFrom, validTo, links, events, document } = entry;
+  const question = questionKey(entry) ?? `memory ${id}`;
   const replaces = links.find(({ kind }) => kind === REPLACES)?.to ?? null;
   const content = [type, text, subject, relation, object, validFrom, validTo, events.map((each) => each.text), document];
-  return { question, replaces, statement: hashOf(['skein memory consensus 1', group.id, id, replaces, content]) };
+  return { question, replaces, statement: hashJson(['skein memory consensus 1', group.id, id, replaces, content]) };
 }
 
 /**
  * Returns the key on which facts compete, or null for a memory that competes with no other. Trust evidence never competes,
  * because its subject is an agent, which can have many verifications.
  */
-export function questionOf({ subject, relation }: Pick<memory.EngramRecord, 'subject' | 'relation'>): string | null {
+export function questionKey({ subject, relation }: Pick<memory.EngramRecord, 'subject' | 'relation'>): string | null {
   return subject === null || relation?.startsWith('trust:') === true ? null : `fact ${factKey(subject, relation ?? 'is')}`;
 }
 
-export function slotOf(group: Group, question: string, replaces: string | null): string {
-  return hashOf([group.id, question, replaces]);
+export function slotId(group: Group, question: string, replaces: string | null): string {
+  return hashJson([group.id, question, replaces]);
 }
 
 /** Returns the PBFT primary of view 0. It varies by slot, so that a member that is down delays only some slots. */
-export function firstPrimaryOf(group: Group, slot: string): number {
+export function initialPrimary(group: Group, slot: string): number {
   return Number.parseInt(slot.slice(0, 8), 16) % group.members.length;
 }
 
-function hashOf(value: Json): string {
+function hashJson(value: Json): string {
   return sha256Hex(canonicalJson(value));
 }

@@ -126,7 +126,7 @@ export class Pbft implements Instance<Message> {
     if (message.type === 'view-change') return this.#isViewChange({ ...message, member: from });
     const { type, view, value, signature } = message;
     if (!this.#environment.verify(from, voteText(type, view, value), signature)) return false;
-    return message.type !== 'pre-prepare' || (from === this.#primaryOf(view) && this.#isNewView(message));
+    return message.type !== 'pre-prepare' || (from === this.#primaryForView(view) && this.#isNewView(message));
   }
 
   /**
@@ -178,7 +178,7 @@ export class Pbft implements Instance<Message> {
     // The view timer starts only once a quorum is in the view, so that an isolated replica does not run ahead of the others.
     const hasBegun = this.#viewReachedBy(quorum) >= view;
     if (hasBegun && this.#candidates.size > 0) this.#viewEnds ??= now + VIEW_MS * (view + 1);
-    if (this.#primaryOf(view) === self && !this.#hasSent('pre-prepare')) this.#prePrepare(view);
+    if (this.#primaryForView(view) === self && !this.#hasSent('pre-prepare')) this.#prePrepare(view);
     const offer = this.#offer;
     if (offer !== null && !this.#hasSent('prepare') && (offer.isCarried || this.#candidates.has(offer.value)))
       this.#vote('prepare', view, offer.value);
@@ -240,7 +240,7 @@ export class Pbft implements Instance<Message> {
     return this.#state.sent.some((each) => each.type === type);
   }
 
-  #primaryOf(view: number): number {
+  #primaryForView(view: number): number {
     return (this.#environment.firstPrimary + view) % this.#environment.size;
   }
 

@@ -7,8 +7,8 @@ import { memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
-import { register, type Turn } from '../part.ts';
-import { firstPrimaryOf, type Group } from './group.ts';
+import { coordinationActivity, type Turn } from '../part.ts';
+import { initialPrimary, type Group } from './group.ts';
 import type { Environment, Instance } from './instance.ts';
 import { Paxos, type PaxosState } from './paxos.ts';
 import { Pbft, type PbftState } from './pbft.ts';
@@ -67,7 +67,7 @@ export class Slots {
     if (this.decision(slot) !== null) return;
     const isFirst = !this.#active.has(slot);
     if (isFirst) this.#active.set(slot, value);
-    if (this.#group.protocol !== 'raft') this.#call(slot, turn, (instance) => instance.propose(value, isOwn, turn.now));
+    if (this.#group.protocol !== 'raft') this.#withInstance(slot, turn, (instance) => instance.propose(value, isOwn, turn.now));
     else if (isFirst) this.#askEngine(slot, value, turn);
   }
 
@@ -98,7 +98,7 @@ export class Slots {
     const { protocol } = this.#group;
     if (protocol === 'raft' || from === this.#self) return;
     const message = messages[protocol];
-    this.#call(slot, turn, (instance) =>
+    this.#withInstance(slot, turn, (instance) =>
       message === undefined ? instance.announce(from) : instance.receive(from, message, turn.now),
     );
   }
@@ -107,7 +107,7 @@ export class Slots {
     const value = this.#active.get(slot);
     if (value === undefined) return;
     if (this.#group.protocol === 'raft') this.#askEngine(slot, value, turn);
-    else this.#call(slot, turn, (instance) => instance.tick(turn.now));
+    else this.#withInstance(slot, turn, (instance) => instance.tick(turn.now));
   }
 
   outcome(slot: string, outcome: Outcome, { now, out }: Turn): void {
@@ -122,10 +122,10 @@ export class Slots {
   /** Proposes a value to the Raft engine, or only reads if it is null. The first value committed under a key is final. */
   #askEngine(slot: string, value: string | null, { now, out }: Turn): void {
     const key = `memory/consensus/${slot}`;
-    out.perform(SLOT_KEY + slot, register({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now));
+    out.perform(SLOT_KEY + slot, coordinationActivity({ key, value, isRead: value === null, replicasMin: this.#group.quorum }, now));
   }
 
-  #call(slot: string, turn: Turn, use: (instance: Instance<Message>) => void): void {
+  #withInstance(slot: string, turn: Turn, use: (instance: Instance<Message>) => void): void {
     this.#turn = turn;
     const instance = this.#instances.get(slot) ?? this.#create(slot);
     use(instance);
@@ -149,18 +149,18 @@ export class Slots {
     };
     if (protocol === 'paxos') return new Paxos(environment, saved as PaxosState | null);
     // Signatures include the slot id, which is a hash that also covers the group.
-    const bytesOf = (text: string): Uint8Array => utf8(`skein memory pbft 1 ${slot} ${text}`);
-    const sign = (text: string): string => base64(this.#crypto.sign(this.#keys.secretKey, bytesOf(text)));
+    const signedBytes = (text: string): Uint8Array => utf8(`skein memory pbft 1 ${slot} ${text}`);
+    const sign = (text: string): string => base64(this.#crypto.sign(this.#keys.secretKey, signedBytes(text)));
     const verify = (member: number, text: string, signature: string): boolean => {
       const name = `${slot} ${member} ${signature} ${text}`;
       if (this.#verified.has(name)) return true;
       const [key, bytes] = [members[member]?.key, fromBase64(signature)];
-      if (key === undefined || bytes === null || !this.#crypto.verify(fromHex(key)!, bytesOf(text), bytes)) return false;
+      if (key === undefined || bytes === null || !this.#crypto.verify(fromHex(key)!, signedBytes(text), bytes)) return false;
       if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
       this.#verified.add(name);
       return true;
     };
-    return new Pbft({ ...environment, firstPrimary: firstPrimaryOf(this.#group, slot), sign, verify }, saved as PbftState | null);
+    return new Pbft({ ...environment, firstPrimary: initialPrimary(this.#group, slot), sign, verify }, saved as PbftState | null);
   }
 
   #save(slot: string, state: Json, out: Turn['out']): void {

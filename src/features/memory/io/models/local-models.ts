@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, extname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
@@ -29,7 +29,7 @@ export type ModelAnswer = { readonly id: number } & ({ readonly rows: number[][]
 let current: ModelProcess | null = null;
 
 export function localProvider(given: true | string): Provider {
-  const model = modelOf('embed', given);
+  const model = resolveModel('embed', given);
   const label = `the local model ${model}`;
   return {
     model,
@@ -37,13 +37,13 @@ export function localProvider(given: true | string): Provider {
     batchMax: undefined,
     embed: (texts) =>
       ask({ task: 'embed', model, texts }).catch((error: unknown) => {
-        throw new EmbeddingError('unavailable', `${label} failed: ${messageOf(error)}`);
+        throw new EmbeddingError('unavailable', `${label} failed: ${errorMessage(error)}`);
       }),
   };
 }
 
 export function localReranker(given: true | string): (query: string, texts: readonly string[]) => Promise<number[]> {
-  const model = modelOf('rerank', given);
+  const model = resolveModel('rerank', given);
   return async (query, texts) =>
     (await ask({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);
 }
@@ -52,7 +52,7 @@ export function localReranker(given: true | string): (query: string, texts: read
  * Resolves a model option to a Hugging Face name or an absolute path. A value that looks like a local path is never sent to the
  * hub, even if it does not exist.
  */
-function modelOf(task: ModelRequest['task'], given: true | string): string {
+function resolveModel(task: ModelRequest['task'], given: true | string): string {
   if (given === true) return DEFAULT_MODELS[task];
   return /^\w[\w.-]*\/\w[\w.-]*$/.test(given) && !existsSync(dirname(given)) ? given : resolve(given);
 }
@@ -67,7 +67,7 @@ class ModelProcess {
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, PromiseWithResolvers<number[][]>>();
   readonly #idle = setTimeout(() => this.#waiting.size === 0 && this.#end('it was idle'), IDLE_MS).unref();
-  #asked = 0;
+  #lastId = 0;
 
   constructor() {
     const own = fileURLToPath(import.meta.url);
@@ -76,11 +76,11 @@ class ModelProcess {
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     });
     this.#child.on('message', (answer: ModelAnswer) => {
-      const asked = this.#waiting.get(answer.id);
+      const pending = this.#waiting.get(answer.id);
       this.#waiting.delete(answer.id);
       this.#idle.refresh();
-      if ('rows' in answer) asked?.resolve(answer.rows);
-      else asked?.reject(new Error(answer.error));
+      if ('rows' in answer) pending?.resolve(answer.rows);
+      else pending?.reject(new Error(answer.error));
     });
     this.#child.on('error', (error) => this.#end(error.message));
     this.#child.on('exit', (code, signal) => this.#end(`its process ended with ${signal ?? code}`));
@@ -90,7 +90,7 @@ class ModelProcess {
   }
 
   ask(request: Omit<ModelRequest, 'id'>): Promise<number[][]> {
-    const [id, answer] = [++this.#asked, Promise.withResolvers<number[][]>()];
+    const [id, answer] = [++this.#lastId, Promise.withResolvers<number[][]>()];
     this.#waiting.set(id, answer);
     this.#child.send({ id, ...request });
     return answer.promise;

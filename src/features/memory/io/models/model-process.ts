@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute, join } from 'node:path';
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { ModelAnswer, ModelRequest } from './local-models.ts';
 
 const PACKAGE = '@huggingface/transformers';
@@ -36,7 +36,7 @@ process.on('message', (request: ModelRequest) => {
   const reply = (answer: ModelAnswer): unknown => process.connected && process.send!(answer);
   run(request).then(
     (rows) => reply({ id: request.id, rows }),
-    (error: unknown) => reply({ id: request.id, error: messageOf(error) }),
+    (error: unknown) => reply({ id: request.id, error: errorMessage(error) }),
   );
 });
 
@@ -86,7 +86,7 @@ function transformers(): Transformers {
     try {
       return createRequire(base)(PACKAGE) as Transformers;
     } catch (error) {
-      if (!messageOf(error).startsWith(`Cannot find module '${PACKAGE}'`)) throw error;
+      if (!errorMessage(error).startsWith(`Cannot find module '${PACKAGE}'`)) throw error;
     }
   throw new Error(`it needs an optional package: npm install ${PACKAGE}`);
 }

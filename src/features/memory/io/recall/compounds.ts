@@ -1,6 +1,6 @@
 /** Matches compound words, as in German, for keyword search. The words in the search index serve as the dictionary. */
 import { stem } from './stem.ts';
-import { LONG } from './terms.ts';
+import { LONG_TERM_PREFIX } from './terms.ts';
 
 const PART_MIN = 4;
 const COMPOUNDS_MAX = 500; // a part that occurs in more words than this is treated as an affix
@@ -23,7 +23,7 @@ export function compoundsWith(word: string, longTerms: string): readonly string[
     if (head.length > 0 && head.length < (word.length > PART_MIN + 1 ? 3 : PART_MIN)) continue;
     const isInside = tail.startsWith(part) && (word.length > PART_MIN || tail.length - part.length >= 3);
     const isLast = head !== '' && stem(head + word) === head + tail;
-    if ((isInside || isLast) && head + tail !== root) found.add(LONG + head + tail);
+    if ((isInside || isLast) && head + tail !== root) found.add(LONG_TERM_PREFIX + head + tail);
   }
   return found.size > COMPOUNDS_MAX ? [] : [...found];
 }

@@ -1,13 +1,13 @@
 /**
- * Converts a memory (`engram`) to the tokens that the full-text index stores: its terms, and synthetic tokens for filtering and
+ * Converts a memory (`record`) to the tokens that the full-text index stores: its terms, and synthetic tokens for filtering and
  * weighting. The filter tokens are called marks.
  */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { memory } from '../../../../core/contracts/index.ts';
-import { termsOf } from './terms.ts';
+import { extractTerms } from './terms.ts';
 
-type Engram = memory.EngramRecord;
+type MemoryRecord = memory.EngramRecord;
 
 /** Term frequency thresholds. The index stores only which of these a term reaches in a memory. */
 export const FREQUENCIES: readonly number[] = [2, 3, 4, 6, 10];
@@ -22,25 +22,25 @@ export interface Document {
   readonly length: number;
 }
 
-export function searchableText({ text, subject, relation, object, tags, events, values }: Engram): string {
+export function searchableText({ text, subject, relation, object, tags, events, values }: MemoryRecord): string {
   const others = values.filter((value) => value !== text);
   return [text, subject, relation, object, ...tags, ...events.map((each) => each.text), ...others].filter(Boolean).join('\n');
 }
 
-export function documentOf(engram: Engram): Document {
-  const terms = termsOf(searchableText(engram));
+export function toSearchDocument(record: MemoryRecord): Document {
+  const terms = extractTerms(searchableText(record));
   const counts = new Map<string, number>();
   for (const term of terms) counts.set(term, (counts.get(term) ?? 0) + 1);
-  const tokens = new Set([...counts.keys(), ...marksOf(engram)]);
-  for (const [term, count] of counts) for (const least of FREQUENCIES) if (count >= least) tokens.add(repeated(term, least));
-  const author = engram.author.slice(engram.author.indexOf('/') + 1);
-  for (const term of termsOf(`${author}\n${engram.subject ?? ''}\n${LABEL.exec(engram.text)?.[0] ?? ''}`))
+  const tokens = new Set([...counts.keys(), ...filterMarks(record)]);
+  for (const [term, count] of counts) for (const least of FREQUENCIES) if (count >= least) tokens.add(frequencyToken(term, least));
+  const author = record.author.slice(record.author.indexOf('/') + 1);
+  for (const term of extractTerms(`${author}\n${record.subject ?? ''}\n${LABEL.exec(record.text)?.[0] ?? ''}`))
     tokens.add(TOPIC + term);
   return { tokens, length: terms.length };
 }
 
 /** The token of the memories that have a term at least `count` times. */
-export function repeated(term: string, count: number): string {
+export function frequencyToken(term: string, count: number): string {
   return `=${count}=${term}`;
 }
 
@@ -48,20 +48,20 @@ export function repeated(term: string, count: number): string {
  * Returns a key that is equal for the memories of one conversation, or null if the memory is not part of one. It is if it has a
  * `conversation:` tag, is an episode, or starts with a speaker's name.
  */
-export function conversationOf({ text, type, tags }: Engram): string | null {
+export function conversationKey({ text, type, tags }: MemoryRecord): string | null {
   const declared = tags.find((tag) => tag.startsWith('conversation:'));
   return declared ?? (type === 'episodic' || LABEL.test(text) ? JSON.stringify(tags.toSorted()) : null);
 }
 
 /** Returns a checksum that changes whenever the memory has to be indexed again. */
-export function fingerprintOf(engram: Engram): number {
-  return crc32([searchableText(engram), engram.author, engram.changed, ...marksOf(engram)].join('\n')) | 0;
+export function indexFingerprint(record: MemoryRecord): number {
+  return crc32([searchableText(record), record.author, record.changed, ...filterMarks(record)].join('\n')) | 0;
 }
 
 /** Returns a hash that is equal for duplicates: memories that differ at most in case, spacing, tags, author and time. */
-export function contentOf({ text, subject, relation, object, events, values }: Engram): number {
+export function duplicateHash({ text, subject, relation, object, events, values }: MemoryRecord): number {
   const wording = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
-  const said = [
+  const parts = [
     wording,
     subject,
     relation,
@@ -69,14 +69,14 @@ export function contentOf({ text, subject, relation, object, events, values }: E
     ...events.map((each) => each.text),
     ...values.filter((each) => each !== text),
   ];
-  return hash('sha256', said.join('\n').normalize('NFC'), 'buffer').readIntBE(0, 6);
+  return hash('sha256', parts.join('\n').normalize('NFC'), 'buffer').readIntBE(0, 6);
 }
 
 /**
  * Returns the filter token for a scope, tag or link target. Tokens can collide, so the caller must check each match against its
  * record.
  */
-export function markOf(kind: 'scope' | 'tag' | 'link', name: string): string {
+export function filterMark(kind: 'scope' | 'tag' | 'link', name: string): string {
   return `@${kind[0]}${crc32(name).toString(36)}`;
 }
 
@@ -88,11 +88,11 @@ export function hourMark(hour: number): string {
   return `@h${hour}`;
 }
 
-function marksOf({ scope, tags, links, at }: Engram): readonly string[] {
+function filterMarks({ scope, tags, links, at }: MemoryRecord): readonly string[] {
   return [
-    markOf('scope', scope),
+    filterMark('scope', scope),
     hourMark(Math.floor(at / 3_600_000)),
-    ...tags.map((tag) => markOf('tag', tag)),
-    ...links.map(({ to }) => markOf('link', to)),
+    ...tags.map((tag) => filterMark('tag', tag)),
+    ...links.map(({ to }) => filterMark('link', to)),
   ];
 }

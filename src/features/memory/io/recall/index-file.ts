@@ -6,8 +6,8 @@ import { rmSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { memory } from '../../../../core/contracts/index.ts';
 import { checkFileFormat, NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
-import { contentOf, documentOf, fingerprintOf } from './document.ts';
-import { LONG } from './terms.ts';
+import { duplicateHash, toSearchDocument, indexFingerprint } from './document.ts';
+import { LONG_TERM_PREFIX } from './terms.ts';
 
 const LAYOUT = 5; // the file format version; an older file is rebuilt, and a newer one rejected
 export const LENGTH_CLASSES = 16;
@@ -49,20 +49,20 @@ export interface Corpus {
 }
 
 /** The approximate number of terms of the memory with this row id. */
-export function lengthOf(row: number): number {
+export function approximateTermCount(row: number): number {
   return 2 ** ((row % LENGTH_CLASSES) / CLASSES_PER_DOUBLING);
 }
 
-export function serialOf(row: number): number {
+export function rowSerial(row: number): number {
   return Math.floor(row / LENGTH_CLASSES);
 }
 
 /** An FTS5 expression that matches any of the tokens. Tokens contain no quotes, so no text is read as an operator. */
-export function anyOf(tokens: readonly string[]): string {
+export function matchAny(tokens: readonly string[]): string {
   return `(${tokens.map((token) => `"${token}"`).join(' OR ')})`;
 }
 
-export function allOf(tokens: readonly string[]): string {
+export function matchAll(tokens: readonly string[]): string {
   return `(${tokens.map((token) => `"${token}"`).join(' AND ')})`;
 }
 
@@ -93,7 +93,7 @@ export class IndexFile {
   get longTerms(): string {
     if (this.#longTerms === null) {
       const sql = `SELECT group_concat(substr(term, 2), ' ') AS terms FROM vocabulary WHERE term >= ? AND term <= ?`;
-      const terms = String(this.#sql(sql).get(LONG, `${LONG}\u{10ffff}`)!['terms'] ?? '');
+      const terms = String(this.#sql(sql).get(LONG_TERM_PREFIX, `${LONG_TERM_PREFIX}\u{10ffff}`)!['terms'] ?? '');
       this.#longTerms = { all: new Set(), text: ` ${terms} ` };
     }
     return this.#longTerms.text;
@@ -109,16 +109,16 @@ export class IndexFile {
       // FTS5 writes a segment whenever row ids stop ascending, so removals are sorted and come first.
       const stale: { readonly row: number; readonly scope: number }[] = [];
       const fresh: (readonly [memory.EngramRecord, number])[] = [];
-      for (const [id, engram] of changes) {
+      for (const [id, record] of changes) {
         const old = this.#sql('SELECT row, scope, fingerprint FROM entry WHERE id = ?').get(id);
-        const fingerprint = engram === null ? null : fingerprintOf(engram);
+        const fingerprint = record === null ? null : indexFingerprint(record);
         if (old?.['fingerprint'] === fingerprint) continue;
         if (old !== undefined) stale.push({ row: Number(old['row']), scope: Number(old['scope']) });
-        if (engram !== null) fresh.push([engram, fingerprint!]);
+        if (record !== null) fresh.push([record, fingerprint!]);
       }
-      const first = serialOf(this.lastRow) + 1;
+      const first = rowSerial(this.lastRow) + 1;
       for (const { row, scope } of stale.toSorted((a, b) => a.row - b.row)) this.#remove(row, scope);
-      for (const [i, [engram, fingerprint]] of fresh.entries()) this.#insert(first + i, engram, fingerprint);
+      for (const [i, [record, fingerprint]] of fresh.entries()) this.#insert(first + i, record, fingerprint);
       this.#sql('UPDATE progress SET position = ?').run(position);
       this.#database.exec('COMMIT');
     } catch (error) {
@@ -153,7 +153,7 @@ export class IndexFile {
     return this.#entries(`${ENTRY} json_each(?) CROSS JOIN entry ON row = value`, JSON.stringify(rows));
   }
 
-  entriesOf(ids: readonly string[]): readonly Entry[] {
+  entriesByIds(ids: readonly string[]): readonly Entry[] {
     return this.#entries(`${ENTRY} json_each(?) CROSS JOIN entry ON entry.id = value`, JSON.stringify(ids));
   }
 
@@ -185,21 +185,21 @@ export class IndexFile {
     this.#database.close();
   }
 
-  #insert(serial: number, engram: memory.EngramRecord, fingerprint: number): void {
-    const { tokens, length } = documentOf(engram);
+  #insert(serial: number, record: memory.EngramRecord, fingerprint: number): void {
+    const { tokens, length } = toSearchDocument(record);
     const lengthClass = Math.min(LENGTH_CLASSES - 1, Math.round(Math.log2(Math.max(1, length)) * CLASSES_PER_DOUBLING));
     const row = serial * LENGTH_CLASSES + lengthClass;
     // Insert and select separately, because RETURNING would open a savepoint, at which FTS5 writes a segment.
-    this.#sql('INSERT OR IGNORE INTO scope (name, entries, length) VALUES (?, 0, 0)').run(engram.scope);
-    const scope = Number(this.#sql('SELECT id FROM scope WHERE name = ?').get(engram.scope)!['id']);
+    this.#sql('INSERT OR IGNORE INTO scope (name, entries, length) VALUES (?, 0, 0)').run(record.scope);
+    const scope = Number(this.#sql('SELECT id FROM scope WHERE name = ?').get(record.scope)!['id']);
     this.#count(scope, 1, row);
-    const values = [row, engram.id, scope, Math.floor(engram.changed), contentOf(engram), fingerprint];
+    const values = [row, record.id, scope, Math.floor(record.changed), duplicateHash(record), fingerprint];
     this.#sql('INSERT INTO entry VALUES (?, ?, ?, ?, ?, ?)').run(...values);
     this.#sql('INSERT INTO words (rowid, tokens) VALUES (?, ?)').run(BigInt(row), [...tokens].join(' '));
     const known = this.#longTerms;
     if (known === null) return;
     for (const token of tokens) {
-      if (!token.startsWith(LONG) || known.all.has(token)) continue;
+      if (!token.startsWith(LONG_TERM_PREFIX) || known.all.has(token)) continue;
       known.all.add(token);
       known.text += `${token.slice(1)} `;
     }
@@ -215,7 +215,7 @@ export class IndexFile {
   #count(scope: number, change: number, row: number): void {
     this.#sql('UPDATE scope SET entries = entries + ?, length = length + ? WHERE id = ?').run(
       change,
-      change * lengthOf(row),
+      change * approximateTermCount(row),
       scope,
     );
   }

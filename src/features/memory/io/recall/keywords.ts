@@ -2,8 +2,8 @@
  * Parses a recall query into keywords. Each keyword has the full-text expressions that match it, and fallbacks to try if no
  * memory does.
  */
-import { bigramsOf, chunksOf, isHangul, joined, LONG, termOf, type Word, wordsOf } from './terms.ts';
-import { allOf, anyOf } from './index-file.ts';
+import { characterPairs, splitIntoChunks, isHangul, joinWords, LONG_TERM_PREFIX, toIndexTerm, type Word, splitIntoWords } from './terms.ts';
+import { matchAll, matchAny } from './index-file.ts';
 
 /** Stop words are indexed, but searched for only if the query has nothing else. */
 const STOP_WORDS = new Set(
@@ -46,17 +46,17 @@ export interface Keyword {
 
 let segmenter: Intl.Segmenter | undefined;
 
-export function keywordsOf(query: string): readonly Keyword[] {
+export function parseKeywords(query: string): readonly Keyword[] {
   const all = new Map<string, Keyword>();
-  const telling = new Map<string, Keyword>();
+  const significant = new Map<string, Keyword>();
   for (const keyword of eachKeyword(query)) {
     const { text, word = text, forms, isAcronym = false } = keyword;
     const key = forms[0]!.match;
     if (!all.has(key)) all.set(key, keyword);
-    const isTelling = isAcronym || !(STOP_WORDS.has(word) || KANA_GRAMMAR.test(text));
-    if (isTelling && !telling.has(key)) telling.set(key, keyword);
+    const isSignificant = isAcronym || !(STOP_WORDS.has(word) || KANA_GRAMMAR.test(text));
+    if (isSignificant && !significant.has(key)) significant.set(key, keyword);
   }
-  return [...([...telling.values()].some(({ isPhrase }) => isPhrase !== true) ? telling : all).values()];
+  return [...([...significant.values()].some(({ isPhrase }) => isPhrase !== true) ? significant : all).values()];
 }
 
 export function isStopWord(word: string): boolean {
@@ -64,16 +64,16 @@ export function isStopWord(word: string): boolean {
 }
 
 export function plainKeyword(text: string, word: string): Keyword {
-  return { text, word, forms: [{ match: anyOf([termOf(word)]), weight: 1 }] };
+  return { text, word, forms: [{ match: matchAny([toIndexTerm(word)]), weight: 1 }] };
 }
 
 function* eachKeyword(query: string): Generator<Keyword, void> {
-  for (const { text, isUnspaced, isPrefix } of chunksOf(query)) {
+  for (const { text, isUnspaced, isPrefix } of splitIntoChunks(query)) {
     if (isUnspaced) {
       yield* isHangul(text) ? [koreanKeyword(text)] : segmented(text);
       continue;
     }
-    const words = wordsOf(text).filter(({ folded }) => folded !== '');
+    const words = splitIntoWords(text).filter(({ folded }) => folded !== '');
     if (words.length === 0) continue;
     if (isPrefix) {
       yield* [...words.slice(0, -1).map(wordKeyword), prefixKeyword(words.at(-1)!)];
@@ -81,7 +81,7 @@ function* eachKeyword(query: string): Generator<Keyword, void> {
       yield wordKeyword(words[0]!);
     } else {
       yield* words.map(wordKeyword);
-      yield { text: text.toLowerCase(), forms: [{ match: anyOf([termOf(joined(words))]), weight: 1 }], isPhrase: true };
+      yield { text: text.toLowerCase(), forms: [{ match: matchAny([toIndexTerm(joinWords(words))]), weight: 1 }], isPhrase: true };
     }
   }
 }
@@ -90,7 +90,7 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   const whole = plainKeyword(text.toLowerCase(), folded);
   if (ACRONYM.test(text)) return { ...whole, isAcronym: true };
   if (parts.length > 0) {
-    const spelledOut = { match: allOf(parts.map(termOf)), weight: 0.6 };
+    const spelledOut = { match: matchAll(parts.map(toIndexTerm)), weight: 0.6 };
     // Do not search for the parts separately: `utf8` should not match every memory that has an 8.
     if (parts.length === 2 && parts.some((part) => /^\d/.test(part))) {
       return { ...whole, fallback: [{ text: whole.text, forms: [spelledOut] }] };
@@ -100,18 +100,18 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
   }
   // Müller is also written Mueller.
   const spelled = /[äöü]/i.test(text)
-    ? wordsOf(text.replaceAll(/[äöü]/gi, '$&e').toLowerCase())[0]!.folded
+    ? splitIntoWords(text.replaceAll(/[äöü]/gi, '$&e').toLowerCase())[0]!.folded
     : folded.replaceAll(/(?<=^|[^aeiouq])([aou])e(?=[^aeiou]..)/g, '$1');
-  const forms = spelled === folded ? whole.forms : [...whole.forms, { match: anyOf([termOf(spelled)]), weight: 0.8 }];
+  const forms = spelled === folded ? whole.forms : [...whole.forms, { match: matchAny([toIndexTerm(spelled)]), weight: 0.8 }];
   if (!/^\p{Lu}\p{Ll}{3}/u.test(text)) return { ...whole, forms };
   // A capitalized word may be a German noun, so fall back to its plural forms.
-  const plurals = anyOf(['n', 'en', 'er'].map((ending) => termOf(folded + ending)));
+  const plurals = matchAny(['n', 'en', 'er'].map((ending) => toIndexTerm(folded + ending)));
   return { ...whole, forms, fallback: [{ text: whole.text, forms: [{ match: plurals, weight: 1 }] }] };
 }
 
 function prefixKeyword({ text, folded }: Word): Keyword {
-  const stems = ENDINGS.slice(0, folded.length < 4 ? 1 : undefined).map((ending) => termOf(folded + ending));
-  const match = `("${folded}"* OR "${LONG}${folded}"* OR ${anyOf(stems)})`;
+  const stems = ENDINGS.slice(0, folded.length < 4 ? 1 : undefined).map((ending) => toIndexTerm(folded + ending));
+  const match = `("${folded}"* OR "${LONG_TERM_PREFIX}${folded}"* OR ${matchAny(stems)})`;
   return { text: `${text.toLowerCase()}*`, forms: [{ match, weight: 1 }] };
 }
 
@@ -128,7 +128,7 @@ function* segmented(run: string): Generator<Keyword, void> {
     const forms = [{ match: substring(bare), weight: words.length > 1 && bare.length === 1 ? 0.6 : 1 }];
     const root = /^\p{sc=Han}+(?=\p{sc=Hira})/u.exec(word)?.[0]; // 食べる finds 食べました
     if (root !== undefined) forms.push({ match: substring(root), weight: 0.6 });
-    const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? bigramsOf(word) : [];
+    const pairs = /^\p{sc=Han}{3,}$/u.test(word) ? characterPairs(word) : [];
     yield {
       text: word,
       forms,
@@ -150,21 +150,21 @@ function* segmented(run: string): Generator<Keyword, void> {
  */
 function koreanKeyword(word: string): Keyword {
   const bare = word.replace(KOREAN_PARTICLE, '');
-  const forms = [{ match: word.length === 1 ? anyOf([word]) : substring(word), weight: 1 }];
+  const forms = [{ match: word.length === 1 ? matchAny([word]) : substring(word), weight: 1 }];
   // A single remaining syllable gets less weight, because the noun may only seem to end in a particle.
   if (bare !== word)
-    forms.push(bare.length === 1 ? { match: anyOf([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
+    forms.push(bare.length === 1 ? { match: matchAny([bare]), weight: 0.5 } : { match: substring(bare), weight: 1 });
   let shorter: Keyword[] = word.length === 1 ? [{ text: word, forms: [{ match: substring(word), weight: 0.5 }] }] : [];
   for (let length = 2; length < Math.min(bare.length, 12); length++) {
     const text = bare.slice(0, length);
     shorter = [{ text, forms: [{ match: substring(text), weight: 0.8 }], fallback: shorter }];
   }
   const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substring(bare.slice(-2)), weight: 0.5 }] }];
-  const isVerb = /[다요까]$/.test(bare);
-  return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isVerb ? shorter : [...shorter, ...rest] };
+  const isCommand = /[다요까]$/.test(bare);
+  return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isCommand ? shorter : [...shorter, ...rest] };
 }
 
 function substring(text: string): string {
-  const pairs = bigramsOf(text).slice(0, 64);
-  return pairs.length === 0 ? `"${text}"*` : allOf(pairs);
+  const pairs = characterPairs(text).slice(0, 64);
+  return pairs.length === 0 ? `"${text}"*` : matchAll(pairs);
 }

@@ -1,6 +1,6 @@
 /** Shortens a recall query that exceeds the message size limit. */
-import { isShort } from '../../../../core/protocol/limits.ts';
-import { chunksOf } from './terms.ts';
+import { fitsStringLimit } from '../../../../core/protocol/limits.ts';
+import { splitIntoChunks } from './terms.ts';
 
 /**
  * If the request's `text` is too long, removes repeated words from it. That does not affect a keyword search, which uses each
@@ -8,10 +8,10 @@ import { chunksOf } from './terms.ts';
  */
 export function withShortText<T>(request: T): T {
   const { text } = (request ?? {}) as { readonly text?: unknown };
-  if (typeof text !== 'string' || isShort(text)) return request;
+  if (typeof text !== 'string' || fitsStringLimit(text)) return request;
   const words = new Set<string>();
   try {
-    for (const chunk of chunksOf(text)) words.add(chunk.isPrefix ? `${chunk.text}*` : chunk.text);
+    for (const chunk of splitIntoChunks(text)) words.add(chunk.isPrefix ? `${chunk.text}*` : chunk.text);
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return request; // a megabyte-long word overflows the regular expression; validation then rejects it and names the limit

@@ -1,10 +1,10 @@
 /** Looks up the keywords of a recall query in the full-text index, and scores each occurrence with BM25. */
 import { compoundsWith, splitCompound } from './compounds.ts';
-import { FREQUENCIES, hourMark, markOf, repeated, TOPIC } from './document.ts';
-import { anyOf, type Corpus, type IndexFile, LENGTH_CLASSES, lengthOf } from './index-file.ts';
-import { isStopWord, type Keyword, keywordsOf, plainKeyword } from './keywords.ts';
-import { type Period, periodOf } from './periods.ts';
-import { termOf } from './terms.ts';
+import { FREQUENCIES, hourMark, filterMark, frequencyToken, TOPIC } from './document.ts';
+import { matchAny, type Corpus, type IndexFile, LENGTH_CLASSES, approximateTermCount } from './index-file.ts';
+import { isStopWord, type Keyword, parseKeywords, plainKeyword } from './keywords.ts';
+import { type Period, findPeriod } from './periods.ts';
+import { toIndexTerm } from './terms.ts';
 
 const K1 = 1.2;
 /**
@@ -55,17 +55,17 @@ export interface MatchRequest {
 
 /** Returns the matches, or null if the query has no keywords. */
 export function findMatches(file: IndexFile, request: MatchRequest): Matches | null {
-  const keywords = keywordsOf(request.text);
-  return keywords.length === 0 ? null : new Lookup(file, request).run(keywords, periodOf(request.text, request.now));
+  const keywords = parseKeywords(request.text);
+  return keywords.length === 0 ? null : new Lookup(file, request).run(keywords, findPeriod(request.text, request.now));
 }
 
 /** Builds an FTS5 expression for the memories that have any of these scopes, tags or link targets. */
-export function markedWith(kind: 'scope' | 'tag' | 'link', names: readonly string[]): string {
-  return anyOf(names.length === 0 ? ['@'] : names.map((name) => markOf(kind, name)));
+export function filterExpression(kind: 'scope' | 'tag' | 'link', names: readonly string[]): string {
+  return matchAny(names.length === 0 ? ['@'] : names.map((name) => filterMark(kind, name)));
 }
 
 /** Binary search for `row` in ascending `rows`. Returns its index, or -1. */
-export function placeOf(rows: readonly number[], row: number): number {
+export function findRow(rows: readonly number[], row: number): number {
   for (let low = 0, high = rows.length - 1; low <= high;) {
     const middle = (low + high) >>> 1;
     if (rows[middle] === row) return middle;
@@ -84,24 +84,24 @@ class Lookup {
   constructor(file: IndexFile, { scopes, tags }: MatchRequest) {
     this.#file = file;
     this.#corpus = file.corpus(scopes);
-    this.#inScope = this.#corpus.isWhole ? '' : ` AND ${markedWith('scope', scopes)}`;
-    this.#filter = this.#inScope + (tags === undefined ? '' : ` AND ${markedWith('tag', tags)}`);
+    this.#inScope = this.#corpus.isWhole ? '' : ` AND ${filterExpression('scope', scopes)}`;
+    this.#filter = this.#inScope + (tags === undefined ? '' : ` AND ${filterExpression('tag', tags)}`);
   }
 
   run(keywords: readonly Keyword[], period: Period | null): Matches {
-    const dated = period === null ? [] : this.#rows(hoursOf(period));
-    const dateWords = new Set(dated.length === 0 ? [] : keywordsOf(period!.text).map(({ text }) => text));
+    const dated = period === null ? [] : this.#rows(hourFilter(period));
+    const dateWords = new Set(dated.length === 0 ? [] : parseKeywords(period!.text).map(({ text }) => text));
     const matches: Match[] = [];
     const unknown: string[] = [];
     const topics: (readonly number[])[] = [];
     for (const [i, keyword] of keywords.entries()) {
       const { text, word, isPhrase } = keyword;
       const found = this.#find(keyword, i < EXPANDED_MAX, 1);
-      const topic = word === undefined || i >= EXPANDED_MAX ? [] : this.#rows(anyOf([TOPIC + termOf(word)]));
+      const topic = word === undefined || i >= EXPANDED_MAX ? [] : this.#rows(matchAny([TOPIC + toIndexTerm(word)]));
       matches.push(...found);
       if (topic.length > 0) topics.push(topic);
       if (found.length + topic.length > 0 || isPhrase === true || dateWords.has(text) || isStopWord(text)) continue;
-      if (!this.#isUntagged(keyword)) unknown.push(text);
+      if (!this.#isExcludedByTags(keyword)) unknown.push(text);
     }
     if (keywords.every(({ text }) => dateWords.has(text))) {
       matches.push({ text: period!.text, rarity: 1, ...this.#postings(dated, 1, 1), exact: dated, isPhrase: false });
@@ -116,12 +116,12 @@ class Lookup {
     const lists = forms.map((form) => ({ rows: this.#rows(form.match), weight: form.weight, count: 1 }));
     const exact = lists[0]!.rows;
     for (const count of word === undefined || exact.length === 0 ? [] : FREQUENCIES) {
-      const rows = this.#rows(anyOf([repeated(termOf(word!), count)]));
+      const rows = this.#rows(matchAny([frequencyToken(toIndexTerm(word!), count)]));
       if (rows.length === 0) break;
       lists.push({ rows, weight: 1, count });
     }
     const compounds = word !== undefined && isExpanded ? compoundsWith(word, this.#file.longTerms) : [];
-    if (compounds.length > 0) lists.push({ rows: this.#rows(anyOf(compounds)), weight: COMPOUND_WEIGHT, count: 1 });
+    if (compounds.length > 0) lists.push({ rows: this.#rows(matchAny(compounds)), weight: COMPOUND_WEIGHT, count: 1 });
     const found = lists.filter(({ rows }) => rows.length > 0);
     if (found.length > 0) {
       const rarity = this.#rarity(found[0]!.rows.length);
@@ -132,12 +132,12 @@ class Lookup {
       others.flatMap((other) => this.#find(other, isExpanded, weight * FALLBACK_WEIGHT));
     const instead = findAll(fallback);
     if (instead.length > 0 || word === undefined || !isExpanded) return instead;
-    const isKnown = (part: string): boolean => !isStopWord(part) && this.#rows(anyOf([termOf(part)])).length > 0;
+    const isKnown = (part: string): boolean => !isStopWord(part) && this.#rows(matchAny([toIndexTerm(part)])).length > 0;
     return findAll(splitCompound(word, isKnown).map((part) => plainKeyword(part, part)));
   }
 
   /** Whether the keyword would match if the request had no tag filter. */
-  #isUntagged({ forms }: Keyword): boolean {
+  #isExcludedByTags({ forms }: Keyword): boolean {
     return this.#filter !== this.#inScope && this.#file.rows(forms[0]!.match + this.#inScope).length > 0;
   }
 
@@ -153,16 +153,16 @@ class Lookup {
     const { averageLength } = this.#corpus;
     const b = B_SHORT + (B_LONG - B_SHORT) * Math.min(1, Math.max(0, (averageLength - SHORT_TERMS) / (LONG_TERMS - SHORT_TERMS)));
     const byLength = Array.from({ length: LENGTH_CLASSES }, (_, row) => {
-      const norm = 1 - b + (b * lengthOf(row)) / averageLength;
+      const norm = 1 - b + (b * approximateTermCount(row)) / averageLength;
       return (weight * count * (K1 + 1)) / (count + K1 * norm);
     });
     return { rows, scores: rows.map((row) => byLength[row % LENGTH_CLASSES]!) };
   }
 }
 
-function hoursOf({ from, to }: Period): string {
+function hourFilter({ from, to }: Period): string {
   const first = Math.floor(from / HOUR_MS);
-  return anyOf(Array.from({ length: Math.max(1, Math.ceil(to / HOUR_MS) - first) }, (_, i) => hourMark(first + i)));
+  return matchAny(Array.from({ length: Math.max(1, Math.ceil(to / HOUR_MS) - first) }, (_, i) => hourMark(first + i)));
 }
 
 /** Merges two posting lists. A row that is in both keeps its higher score. */

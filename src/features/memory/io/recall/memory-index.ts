@@ -12,7 +12,7 @@ import { type Follower, trackPosition } from './position.ts';
 import { clearTermCache } from './terms.ts';
 
 const PAGE = 500; // memories compared in one turn of the event loop
-const NOTED_MAX = 2000;
+const BUFFERED_MAX = 2000;
 // Buffered writes are indexed after this delay, so that even a killed process usually leaves a current index.
 const DELAY_MS = 500;
 /** SQLITE_ERROR (a missing table), SQLITE_CORRUPT, SQLITE_CONSTRAINT and SQLITE_NOTADB. */
@@ -32,7 +32,7 @@ export class MemoryIndex implements Follower {
   /** The store's position before the buffered writes. `#position` is the one after them. */
   #base: string | null = null;
   #position: string | null = null;
-  readonly #noted = new Map<string, string | null>();
+  readonly #buffered = new Map<string, string | null>();
   /** The last id that was compared with the store, or null if no comparison is in progress. */
   #comparedUpTo: string | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -56,13 +56,13 @@ export class MemoryIndex implements Follower {
   committed(writes: readonly RecordWrite[], position: string): void {
     this.#position = position;
     if (this.#closed || (this.#options.path === null && this.#file === null)) return;
-    for (const { key, value } of writes) this.#noted.set(key, value);
-    if (this.#noted.size >= NOTED_MAX) this.#tryStep();
+    for (const { key, value } of writes) this.#buffered.set(key, value);
+    if (this.#buffered.size >= BUFFERED_MAX) this.#tryStep();
     this.#schedule(DELAY_MS);
   }
 
   /** Reads a memory's committed record. */
-  engram(id: string): memory.EngramRecord | null {
+  readRecord(id: string): memory.EngramRecord | null {
     return this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
   }
 
@@ -110,10 +110,10 @@ export class MemoryIndex implements Follower {
       }
       if (this.#comparedUpTo === null && this.#position === this.#base) return true;
       const changes = new Map<string, memory.EngramRecord | null>();
-      for (const [id, value] of this.#noted) changes.set(id, value === null ? null : (JSON.parse(value) as memory.EngramRecord));
+      for (const [id, value] of this.#buffered) changes.set(id, value === null ? null : (JSON.parse(value) as memory.EngramRecord));
       if (this.#comparedUpTo !== null) this.#comparedUpTo = this.#readPage(this.#file, this.#comparedUpTo, changes);
       this.#file.update(changes, this.#comparedUpTo === null ? this.#position : null);
-      this.#noted.clear();
+      this.#buffered.clear();
       this.#base = this.#position;
       return this.#comparedUpTo === null;
     } catch (error) {
@@ -158,7 +158,7 @@ export class MemoryIndex implements Follower {
   #release(): void {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
-    this.#noted.clear();
+    this.#buffered.clear();
     this.#base = this.#position;
     const file = this.#file;
     this.#file = null;

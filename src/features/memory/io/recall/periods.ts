@@ -15,7 +15,7 @@ export interface Period {
   readonly to: number;
 }
 
-export function periodOf(query: string, now: number): Period | null {
+export function findPeriod(query: string, now: number): Period | null {
   const iso = ISO.exec(query);
   if (iso !== null) return dayOrMonth(iso[0], Number(iso[1]), Number(iso[2]) - 1, iso[3]);
   const written = WRITTEN.exec(query);

@@ -1,9 +1,9 @@
 /** Reranks the best results of a recall with a cross-encoder: a model that scores the query together with each text. */
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import { RERANK_MS } from '../models/local-models.ts';
-import { clipped, type Explained } from './explain.ts';
+import { truncateText, type Explained } from './explain.ts';
 
-export const RERANKED = 30;
+export const RERANK_COUNT = 30;
 const QUERY_CHARS_MAX = 1000;
 const TEXT_CHARS_MAX = 2000;
 /**
@@ -24,14 +24,14 @@ export interface Ranked {
 let warnedAt = -Infinity;
 
 /** Reranks the results. Never rejects: on a failure it keeps the order and reports the cause in `gaps`. */
-export async function reranked(rerank: Rerank, query: string, { results, gaps }: Ranked): Promise<Ranked> {
-  const best = results.slice(0, RERANKED);
+export async function rerankResults(rerank: Rerank, query: string, { results, gaps }: Ranked): Promise<Ranked> {
+  const best = results.slice(0, RERANK_COUNT);
   if (best.length < 2) return { results, gaps };
-  const late = Promise.withResolvers<never>();
-  const timer = setTimeout(() => late.reject(new Error(`no answer within ${RERANK_MS} ms`)), RERANK_MS);
+  const timeout = Promise.withResolvers<never>();
+  const timer = setTimeout(() => timeout.reject(new Error(`no answer within ${RERANK_MS} ms`)), RERANK_MS);
   try {
-    const texts = best.map(({ engram }) => clipped(engram.text, TEXT_CHARS_MAX));
-    const scores = await Promise.race([rerank(clipped(query, QUERY_CHARS_MAX), texts), late.promise]);
+    const texts = best.map(({ engram: record }) => truncateText(record.text, TEXT_CHARS_MAX));
+    const scores = await Promise.race([rerank(truncateText(query, QUERY_CHARS_MAX), texts), timeout.promise]);
     if (scores?.length !== best.length || !scores.every(Number.isFinite))
       throw new Error('it did not return one number for each text');
     const byModel = [...best.keys()].toSorted((a, b) => scores[b]! - scores[a]!);
@@ -40,9 +40,9 @@ export async function reranked(rerank: Rerank, query: string, { results, gaps }:
       score: 1 / (RANK_OFFSET + rank) + FIRST_WEIGHT / (RANK_OFFSET + first),
     }));
     const ordered = fused.toSorted((a, b) => b.score - a.score).map(({ first }) => best[first]!);
-    return { results: [...ordered, ...results.slice(RERANKED)], gaps };
+    return { results: [...ordered, ...results.slice(RERANK_COUNT)], gaps };
   } catch (error) {
-    const gap = `the reranker failed, so the results keep their first order: ${clipped(messageOf(error), 300)}`;
+    const gap = `the reranker failed, so the results keep their first order: ${truncateText(errorMessage(error), 300)}`;
     // Also warn, because `ctx.recall` does not show gaps.
     if (performance.now() - warnedAt >= WARNING_EVERY_MS) {
       warnedAt = performance.now();

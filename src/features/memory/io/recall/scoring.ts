@@ -3,9 +3,9 @@
  * order. It never adds a memory that has none of the keywords, and never lifts a partial match above one that has them all.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
-import { conversationOf } from './document.ts';
-import { type Entry, type IndexFile, serialOf } from './index-file.ts';
-import { type Match, type Matches, placeOf } from './matches.ts';
+import { conversationKey } from './document.ts';
+import { type Entry, type IndexFile, rowSerial } from './index-file.ts';
+import { type Match, type Matches, findRow } from './matches.ts';
 
 /**
  * By distance in the author's log, the share of a neighbour's keyword score that a memory inherits. Earlier neighbours weigh
@@ -58,21 +58,21 @@ export class Ranking {
     this.#file = file;
     this.#matches = matches;
     this.#rarest = matches.matches.toSorted((a, b) => b.rarity - a.rarity).slice(0, CONTEXT_KEYWORDS_MAX);
-    const size = serialOf(file.lastRow) + 1;
+    const size = rowSerial(file.lastRow) + 1;
     const own = (this.#own = new Float32Array(size));
     this.#factor = new Float32Array(size).fill(1);
     this.#exact = new Uint16Array(size);
     for (const { rows, scores, exact, isPhrase } of matches.matches) {
       for (let i = 0; i < rows.length; i++) {
-        const serial = serialOf(rows[i]!);
+        const serial = rowSerial(rows[i]!);
         if (own[serial] === 0) this.#rows.push(rows[i]!);
         own[serial]! += scores[i]!;
       }
-      if (!isPhrase) for (const row of exact) this.#exact[serialOf(row)]! += 1;
+      if (!isPhrase) for (const row of exact) this.#exact[rowSerial(row)]! += 1;
     }
     this.#required = matches.matches.filter(({ isPhrase }) => !isPhrase).length;
-    for (const rows of matches.topics) for (const row of rows) this.#factor[serialOf(row)] = TOPIC_FACTOR;
-    for (const row of matches.dated) this.#factor[serialOf(row)]! *= PERIOD_FACTOR;
+    for (const rows of matches.topics) for (const row of rows) this.#factor[rowSerial(row)] = TOPIC_FACTOR;
+    for (const row of matches.dated) this.#factor[rowSerial(row)]! *= PERIOD_FACTOR;
   }
 
   /** Yields the candidates, best first. Context is looked up one batch at a time, so stopping early saves most of the work. */
@@ -84,7 +84,7 @@ export class Ranking {
     for (let end = order.length; end > 0;) {
       const groups = new Map<number, Entry[]>();
       const add = (entry: Entry): void => {
-        if (seen.has(entry.row) || this.#own[serialOf(entry.row)] === 0) return;
+        if (seen.has(entry.row) || this.#own[rowSerial(entry.row)] === 0) return;
         seen.add(entry.row);
         if (groups.get(entry.content)?.push(entry) === undefined) groups.set(entry.content, [entry]);
       };
@@ -109,7 +109,7 @@ export class Ranking {
 
   /** The keywords that a memory has. */
   keywordsAt(row: number): readonly string[] {
-    const found = this.#matches.matches.filter(({ rows }) => placeOf(rows, row) >= 0);
+    const found = this.#matches.matches.filter(({ rows }) => findRow(rows, row) >= 0);
     const words = found.filter(({ isPhrase }) => !isPhrase);
     return [...new Set((words.length > 0 ? words : found).map(({ text }) => text))];
   }
@@ -120,19 +120,19 @@ export class Ranking {
     let [has, all] = [0, unknown.length * rarityMax];
     for (const { rows, rarity } of matches) {
       all += rarity;
-      if (placeOf(rows, row) >= 0) has += rarity;
+      if (findRow(rows, row) >= 0) has += rarity;
     }
     return has / all;
   }
 
   /** Returns a score from 0 to 1, or from 1 to 2 for a memory that has all keywords. */
   #score(row: number, context: number): number {
-    const score = (this.#own[serialOf(row)]! + context) * this.#factor[serialOf(row)]!;
+    const score = (this.#own[rowSerial(row)]! + context) * this.#factor[rowSerial(row)]!;
     return score / (score + SCORE_MIDDLE) + (this.#isComplete(row) ? 1 : 0);
   }
 
   #isComplete(row: number): boolean {
-    return this.#exact[serialOf(row)] === this.#required;
+    return this.#exact[rowSerial(row)] === this.#required;
   }
 
   #context(entry: Entry): number {
@@ -140,9 +140,9 @@ export class Ranking {
     if (neighbours.length === 0) return 0;
     let sum = 0;
     for (const { rows, scores } of this.#rarest) {
-      const at = (row: number): number => scores[placeOf(rows, row)] ?? 0;
-      const lent = Math.max(...neighbours.map(([{ row }, share]) => share * at(row)));
-      sum += Math.max(lent - at(entry.row), SHARED * lent);
+      const at = (row: number): number => scores[findRow(rows, row)] ?? 0;
+      const inherited = Math.max(...neighbours.map(([{ row }, share]) => share * at(row)));
+      sum += Math.max(inherited - at(entry.row), SHARED * inherited);
     }
     return sum;
   }
@@ -152,16 +152,16 @@ export class Ranking {
     return NEIGHBOURS.flatMap(([distance, share]) => {
       const other = this.#entries.get(idAt(entry.id, distance)) ?? null;
       const isNear = other !== null && other.content !== entry.content && Math.abs(other.changed - entry.changed) <= NEIGHBOUR_MS;
-      if (!isNear || !(this.#own[serialOf(other.row)]! > 0)) return [];
-      const conversation = this.#conversationOf(entry);
-      return conversation !== null && conversation === this.#conversationOf(other) ? [[other, share] as const] : [];
+      if (!isNear || !(this.#own[rowSerial(other.row)]! > 0)) return [];
+      const conversation = this.#cachedConversation(entry);
+      return conversation !== null && conversation === this.#cachedConversation(other) ? [[other, share] as const] : [];
     });
   }
 
-  #conversationOf({ id }: Entry): string | null {
+  #cachedConversation({ id }: Entry): string | null {
     if (!this.#conversations.has(id)) {
-      const engram = this.#read(id);
-      this.#conversations.set(id, engram && conversationOf(engram));
+      const record = this.#read(id);
+      this.#conversations.set(id, record && conversationKey(record));
     }
     return this.#conversations.get(id)!;
   }
@@ -170,7 +170,7 @@ export class Ranking {
     const ids = new Set(entries.flatMap(({ id }) => NEIGHBOURS.map(([distance]) => idAt(id, distance))));
     const missing = [...ids].filter((id) => !this.#entries.has(id));
     for (const id of missing) this.#entries.set(id, null);
-    for (const entry of this.#file.entriesOf(missing)) this.#entries.set(entry.id, entry);
+    for (const entry of this.#file.entriesByIds(missing)) this.#entries.set(entry.id, entry);
   }
 }
 

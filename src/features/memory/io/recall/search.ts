@@ -3,13 +3,13 @@
  * say what was not found or searched, and why. It reads committed records (`engram`) and writes none.
  */
 import type { memory } from '../../../../core/contracts/index.ts';
-import { contentOf } from './document.ts';
-import { clipped, type Explained, listed, remembered, WHY_CHARS_MAX } from './explain.ts';
+import { duplicateHash } from './document.ts';
+import { truncateText, type Explained, formatWordList, formatResult, WHY_CHARS_MAX } from './explain.ts';
 import { fuse } from './fusion.ts';
 import type { Entry, IndexFile } from './index-file.ts';
-import { findMatches, markedWith } from './matches.ts';
+import { findMatches, filterExpression } from './matches.ts';
 import type { MemoryIndex } from './memory-index.ts';
-import { type Ranked, type Rerank, RERANKED, reranked } from './rerank.ts';
+import { type Ranked, type Rerank, RERANK_COUNT, rerankResults } from './rerank.ts';
 import { type Candidate, Ranking } from './scoring.ts';
 import { Selection } from './selection.ts';
 import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
@@ -36,26 +36,26 @@ export async function recall(
   const { text = '', limit = 20 } = search.request;
   const isSemantic = similar !== undefined && text.trim() !== '';
   const near = isSemantic
-    ? await askSimilar(similar, text, search.scopes, limit, await filterOf(index, search))
+    ? await askSimilar(similar, text, search.scopes, limit, await buildFilter(index, search))
     : { ids: [], gaps: [] };
   const read = <T>(use: (search: Search) => T): Promise<T> => index.read((file) => use(new Search(index, file, search)));
   if (rerank === undefined || text.trim() === '') return read((one) => one.answer(one.rank(near, limit)));
-  const { results, gaps } = await reranked(rerank, text, await read((one) => one.rank(near, Math.max(limit, RERANKED))));
+  const { results, gaps } = await rerankResults(rerank, text, await read((one) => one.rank(near, Math.max(limit, RERANK_COUNT))));
   // Filter again, because a memory may have been erased while the reranker ran.
-  return read((one) => one.answer({ results: results.filter(({ engram }) => index.engram(engram.id) !== null), gaps }));
+  return read((one) => one.answer({ results: results.filter(({ engram }) => index.readRecord(engram.id) !== null), gaps }));
 }
 
 /**
  * Returns a predicate for whether a memory passes the request's filters. Tags exclude the most, so they are checked first, in the
  * index.
  */
-async function filterOf(index: MemoryIndex, search: memory.RecallSearch): Promise<(id: string) => boolean> {
+async function buildFilter(index: MemoryIndex, search: memory.RecallSearch): Promise<(id: string) => boolean> {
   const { tags } = search.request;
   const withTags = (file: IndexFile): readonly Entry[] =>
-    file.entriesAt(file.rows(`${markedWith('tag', tags!)} AND ${markedWith('scope', search.scopes)}`));
+    file.entriesAt(file.rows(`${filterExpression('tag', tags!)} AND ${filterExpression('scope', search.scopes)}`));
   const tagged = tags === undefined ? null : new Set((await index.read(withTags)).map(({ id }) => id));
   const selection = new Selection(search);
-  return (id) => tagged?.has(id) !== false && selection.pick([index.engram(id)], false) !== null;
+  return (id) => tagged?.has(id) !== false && selection.pick([index.readRecord(id)], false) !== null;
 }
 
 class Search {
@@ -76,19 +76,19 @@ class Search {
     const { request, scopes, now } = this.#search;
     const { text = '', tags } = request;
     const matches = findMatches(this.#file, { text, scopes, tags, now });
-    const ranking = matches === null ? null : new Ranking(this.#file, matches, (id) => this.#index.engram(id));
+    const ranking = matches === null ? null : new Ranking(this.#file, matches, (id) => this.#index.readRecord(id));
     const byWords = this.#select(ranking, near.ids.length === 0 ? limit : Math.max(limit, FUSED_MIN));
-    const isCut = this.#read >= READ_MAX && byWords.length < limit;
+    const isTruncated = this.#read >= READ_MAX && byWords.length < limit;
     const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
     const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
     const gaps = [...near.gaps];
     // With semantic results, a memory may still match by meaning.
-    const lack = near.ids.length === 0 ? 'no memory matches' : 'no memory contains';
-    if (matches !== null && matches.unknown.length > 0) gaps.push(`${lack} ${listed(matches.unknown)}`);
+    const gapPrefix = near.ids.length === 0 ? 'no memory matches' : 'no memory contains';
+    if (matches !== null && matches.unknown.length > 0) gaps.push(`${gapPrefix} ${formatWordList(matches.unknown)}`);
     for (const [reason, count] of this.#selection.rejected) {
       gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
     }
-    if (isCut) gaps.push(`only the best ${READ_MAX} matches were checked against the filters: add a more specific word`);
+    if (isTruncated) gaps.push(`only the best ${READ_MAX} matches were checked against the filters: add a more specific word`);
     if (gaps.length === 0 && results.length === 0) gaps.push(this.#nothingFound());
     return { results, gaps };
   }
@@ -97,8 +97,8 @@ class Search {
     const { limit = 20, hops = 0 } = this.#search.request;
     const best = results.slice(0, limit);
     const linked = this.#linked(best, hops).slice(0, Math.max(limit - best.length, Math.ceil(limit / 4)));
-    const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => remembered(each, this.#search.now));
-    return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => clipped(gap, WHY_CHARS_MAX)) };
+    const found = [...best, ...linked].slice(0, RESULTS_MAX).map((each) => formatResult(each, this.#search.now));
+    return { found, gaps: gaps.slice(0, GAPS_MAX).map((gap) => truncateText(gap, WHY_CHARS_MAX)) };
   }
 
   /** Returns the best matches that pass the filters or, if the query has no keywords, the newest memories. */
@@ -111,7 +111,7 @@ class Search {
       const { content, row } = entries[0]!;
       const result = results.has(content) ? null : this.#selection.pick(this.#records(entries));
       if (result === null) continue;
-      const why = ranking === null ? 'newest' : `matches ${listed(ranking.keywordsAt(row))}`;
+      const why = ranking === null ? 'newest' : `matches ${formatWordList(ranking.keywordsAt(row))}`;
       results.set(content, { ...result, score, row, why: [why] });
       lowest = Math.min(lowest, score);
     }
@@ -122,7 +122,7 @@ class Search {
 
   *#newest(): Generator<Candidate, void> {
     const { request, scopes } = this.#search;
-    const tagged = request.tags === undefined ? null : markedWith('tag', request.tags);
+    const tagged = request.tags === undefined ? null : filterExpression('tag', request.tags);
     for (let after: Entry | null = null, score = 0; ;) {
       const page = this.#file.newest(scopes, tagged, after, NEWEST_PAGE);
       const groups = new Map<number, Entry[]>();
@@ -136,25 +136,25 @@ class Search {
   *#records(entries: readonly Entry[]): Generator<memory.EngramRecord | null, void> {
     for (const { id } of entries) {
       if (this.#read++ >= READ_MAX) return;
-      yield this.#tagged(id);
+      yield this.#readIfTagged(id);
     }
   }
 
-  #tagged(id: string): memory.EngramRecord | null {
-    const engram = this.#index.engram(id);
-    return this.#search.request.tags?.some((tag) => engram?.tags.includes(tag)) === false ? null : engram;
+  #readIfTagged(id: string): memory.EngramRecord | null {
+    const entry = this.#index.readRecord(id);
+    return this.#search.request.tags?.some((tag) => entry?.tags.includes(tag)) === false ? null : entry;
   }
 
   #fused(byWords: readonly Explained[], near: readonly string[], coverage: number): readonly Explained[] {
-    const results = new Map(byWords.map((each) => [contentOf(each.engram), each]));
+    const results = new Map(byWords.map((each) => [duplicateHash(each.engram), each]));
     const wordOrder = [...results.keys()];
     const meaningOrder = new Set<number>();
     for (const id of near) {
-      const engram = this.#tagged(id);
-      if (engram === null || !this.#search.scopes.includes(engram.scope)) continue;
-      const content = contentOf(engram);
+      const entry = this.#readIfTagged(id);
+      if (entry === null || !this.#search.scopes.includes(entry.scope)) continue;
+      const content = duplicateHash(entry);
       const known = results.get(content);
-      const result = known ?? this.#selection.pick([engram], false);
+      const result = known ?? this.#selection.pick([entry], false);
       if (result === null || meaningOrder.has(content)) continue;
       meaningOrder.add(content);
       results.set(content, { ...result, why: [...(known?.why ?? []), 'semantically similar'] });
@@ -164,42 +164,42 @@ class Search {
 
   /** Follows links from the results in both directions for up to `hops` steps, nearest first. */
   #linked(from: readonly Explained[], hops: number): readonly Explained[] {
-    const seen = new Set(hops === 0 ? [] : from.map(({ engram }) => contentOf(engram)));
+    const seen = new Set(hops === 0 ? [] : from.map(({ engram }) => duplicateHash(engram)));
     const linked: Explained[] = [];
-    let edge = from;
-    for (let hop = 0; hop < hops && edge.length > 0; hop++) {
+    let frontier = from;
+    for (let hop = 0; hop < hops && frontier.length > 0; hop++) {
       const start = linked.length;
-      for (const [engram, why] of this.#linksOf(edge.flatMap(({ copies }) => copies))) {
-        const result = seen.has(contentOf(engram)) ? null : this.#selection.pick([engram], false);
+      for (const [entry, why] of this.#linkedRecords(frontier.flatMap(({ copies }) => copies))) {
+        const result = seen.has(duplicateHash(entry)) ? null : this.#selection.pick([entry], false);
         if (result === null) continue;
-        seen.add(contentOf(engram));
+        seen.add(duplicateHash(entry));
         if (linked.push({ ...result, why: [why] }) >= RESULTS_MAX) return linked;
       }
-      edge = linked.slice(start);
+      frontier = linked.slice(start);
     }
     return linked;
   }
 
-  *#linksOf(engrams: readonly memory.EngramRecord[]): Generator<readonly [memory.EngramRecord, string], void> {
-    for (const { text, links } of engrams) {
+  *#linkedRecords(records: readonly memory.EngramRecord[]): Generator<readonly [memory.EngramRecord, string], void> {
+    for (const { text, links } of records) {
       for (const { kind, to } of links) {
-        const target = this.#tagged(to);
-        if (target !== null) yield [target, `is pointed to by "${clipped(text, 60)}" (${kind})`];
+        const target = this.#readIfTagged(to);
+        if (target !== null) yield [target, `is pointed to by "${truncateText(text, 60)}" (${kind})`];
       }
     }
-    const texts = new Map(engrams.map(({ id, text }) => [id, text]));
-    const rows = this.#file.rows(`${markedWith('link', [...texts.keys()])} AND ${markedWith('scope', this.#search.scopes)}`);
+    const texts = new Map(records.map(({ id, text }) => [id, text]));
+    const rows = this.#file.rows(`${filterExpression('link', [...texts.keys()])} AND ${filterExpression('scope', this.#search.scopes)}`);
     for (const { id } of this.#file.entriesAt(rows.slice(-LINKED_MAX).toReversed())) {
-      const source = this.#tagged(id);
+      const source = this.#readIfTagged(id);
       const link = source?.links.find(({ to }) => texts.has(to));
-      if (link !== undefined) yield [source!, `points to "${clipped(texts.get(link.to)!, 60)}" (${link.kind})`];
+      if (link !== undefined) yield [source!, `points to "${truncateText(texts.get(link.to)!, 60)}" (${link.kind})`];
     }
   }
 
   #nothingFound(): string {
     const { request, scopes } = this.#search;
     const where = scopes.join(', ');
-    if (request.tags !== undefined) return `no memory in ${where} with the tag ${listed(request.tags)} matches`;
+    if (request.tags !== undefined) return `no memory in ${where} with the tag ${formatWordList(request.tags)} matches`;
     return this.#file.corpus(scopes).entries === 0 ? `there are no memories in ${where}` : `no memory in ${where} matches`;
   }
 }

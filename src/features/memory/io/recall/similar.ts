@@ -1,6 +1,6 @@
 /** The interface through which recall uses a semantic search, and a wrapper that guards against its failures. */
-import { messageOf } from '../../../../core/kernel/index.ts';
-import { clipped } from './explain.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
+import { truncateText } from './explain.ts';
 
 /** Finds memories by meaning, for example in an index of embeddings. */
 export interface Similar {
@@ -40,6 +40,6 @@ export async function askSimilar(
     if (!Array.isArray(ids) || !Array.isArray(gaps)) throw new TypeError('near() must return a list of ids');
     return { ids: ids.filter((id): id is string => typeof id === 'string').slice(0, IDS_MAX), gaps: gaps.map(String) };
   } catch (error) {
-    return { ids: [], gaps: [`semantic search failed (${clipped(messageOf(error), 400)}): the results match by words only`] };
+    return { ids: [], gaps: [`semantic search failed (${truncateText(errorMessage(error), 400)}): the results match by words only`] };
   }
 }

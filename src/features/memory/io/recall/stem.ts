@@ -41,7 +41,7 @@ export function stem(word: string): string {
 
 export function porter(word: string): string {
   let rest = withoutInflection(word);
-  if (rest.endsWith('y') && shapeOf(rest.slice(0, -1)).includes('v')) rest = `${rest.slice(0, -1)}i`;
+  if (rest.endsWith('y') && consonantVowelPattern(rest.slice(0, -1)).includes('v')) rest = `${rest.slice(0, -1)}i`;
   rest = replaceSuffix(replaceSuffix(rest, DERIVED), ADJECTIVAL);
   const bare = rest.replace(RESIDUAL, '');
   if (measure(bare) > 1) rest = bare;
@@ -56,7 +56,7 @@ function withoutInflection(word: string): string {
   const singular = word.replace(/(?<=ss|.i)es$|(?<!s)s$/, '');
   if (singular.endsWith('eed')) return measure(singular.slice(0, -3)) > 0 ? singular.slice(0, -1) : singular;
   const base = singular.replace(/(?:ed|ing)$/, '');
-  if (base === singular || !shapeOf(base).includes('v')) return singular;
+  if (base === singular || !consonantVowelPattern(base).includes('v')) return singular;
   if (/(?:at|bl|iz)$/.test(base)) return `${base}e`;
   if (/([^aeiouylsz])\1$/.test(base)) return base.slice(0, -1);
   return measure(base) === 1 && endsShort(base) ? `${base}e` : base;
@@ -72,7 +72,7 @@ function replaceSuffix(word: string, table: ReadonlyMap<string, string>): string
 }
 
 /** Maps each consonant to `c` and each vowel to `v`. */
-function shapeOf(word: string): string {
+function consonantVowelPattern(word: string): string {
   let shape = '';
   for (const letter of word) shape += 'aeiou'.includes(letter) || (letter === 'y' && shape.endsWith('c')) ? 'v' : 'c';
   return shape;
@@ -80,11 +80,11 @@ function shapeOf(word: string): string {
 
 /** Porter's measure m: the number of vowel-consonant sequences. */
 function measure(word: string): number {
-  return shapeOf(word).split('vc').length - 1;
+  return consonantVowelPattern(word).split('vc').length - 1;
 }
 
 function endsShort(word: string): boolean {
-  return shapeOf(word).endsWith('cvc') && !/[wxy]$/.test(word);
+  return consonantVowelPattern(word).endsWith('cvc') && !/[wxy]$/.test(word);
 }
 
 function suffixTable(pairs: string): ReadonlyMap<string, string> {

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import { stem } from './stem.ts';
 
 /** The prefix of terms that are long enough to be compound words, so that they can be listed without reading the whole index. */
-export const LONG = '~';
+export const LONG_TERM_PREFIX = '~';
 const TERM_CHARS_MAX = 64;
 const IDENTIFIER_CHARS_MAX = 256;
 const CACHED_MAX = 20_000;
@@ -40,15 +40,15 @@ export interface Word {
 const cached = new Map<string, readonly string[]>();
 
 /** The terms of a memory's text, with repetitions. */
-export function termsOf(text: string): string[] {
+export function extractTerms(text: string): string[] {
   const terms: string[] = [];
   for (const [chunk, unspaced] of normalized(text).matchAll(CHUNK)) {
-    for (const term of unspaced === undefined ? termsOfChunk(chunk) : termsOfRun(chunk)) terms.push(term);
+    for (const term of unspaced === undefined ? chunkTerms(chunk) : unspacedTerms(chunk)) terms.push(term);
   }
   return terms;
 }
 
-export function* chunksOf(given: string): Generator<Chunk, void> {
+export function* splitIntoChunks(given: string): Generator<Chunk, void> {
   // Remove Markdown emphasis, so that its asterisks are not taken for a prefix search.
   const text = normalized(given).replaceAll(/(?<![\p{L}\p{N}*])\*{1,3}([^\s*][^*\n]{0,200})\*{1,3}/gu, ' $1 ');
   for (const { 0: chunk, 1: unspaced, index } of text.matchAll(CHUNK)) {
@@ -57,33 +57,33 @@ export function* chunksOf(given: string): Generator<Chunk, void> {
 }
 
 /** Splits a chunk into words at dots, hyphens and apostrophes, but not at the dots of a version number. */
-export function wordsOf(chunk: string): readonly Word[] {
+export function splitIntoWords(chunk: string): readonly Word[] {
   return chunk
     .replace(/['’](?:s|d|m|ll|re|ve)$/i, '')
     .replace(/n['’]t$/i, 'nt')
     .split(/['’-]|(?<!\d)\.|\.(?!\d)/)
     .map((text) => {
       const bare = text.replace(/^v(?=\d[\d.]*$)/i, '');
-      return { text, folded: fold(bare.replaceAll('_', '')), parts: partsOf(bare) };
+      return { text, folded: foldWord(bare.replaceAll('_', '')), parts: identifierParts(bare) };
     });
 }
 
 /** Joins the words of a chunk, so that `e-mail` also matches `email`, and `user-id` matches `userId`. */
-export function joined(words: readonly Word[]): string {
+export function joinWords(words: readonly Word[]): string {
   return words
     .map(({ folded }) => folded)
     .join('-')
     .replaceAll(/(?<!\d)-|-(?!\d)/g, ''); // keep hyphens between digits, so that `1-23` differs from `12-3`
 }
 
-export function termOf(folded: string): string {
+export function toIndexTerm(folded: string): string {
   if (folded.length > TERM_CHARS_MAX) return `0x${crc32(folded).toString(16)}`;
   const stemmed = stem(folded);
-  return /^\p{L}{7,}$/u.test(stemmed) ? LONG + stemmed : stemmed;
+  return /^\p{L}{7,}$/u.test(stemmed) ? LONG_TERM_PREFIX + stemmed : stemmed;
 }
 
 /** Converts to lower case and removes accents. Marks that distinguish letters, as in Devanagari or the Cyrillic `й`, are kept. */
-export function fold(word: string): string {
+export function foldWord(word: string): string {
   const lower = word.toLowerCase();
   if (/^[ -~]*$/.test(lower)) return lower;
   const plain = lower.normalize('NFD').replaceAll(ACCENTS, '').normalize('NFC');
@@ -91,7 +91,7 @@ export function fold(word: string): string {
 }
 
 /** Each pair of adjacent characters. */
-export function bigramsOf(run: string): string[] {
+export function characterPairs(run: string): string[] {
   const characters = Array.from(run);
   return characters.slice(1).map((character, i) => characters[i] + character);
 }
@@ -113,18 +113,18 @@ function normalized(text: string): string {
  * Returns the character pairs of unspaced text, plus its last character, so that a prefix search finds any single character. For
  * Korean, it adds the first syllable instead.
  */
-function termsOfRun(run: string): readonly string[] {
+function unspacedTerms(run: string): readonly string[] {
   const characters = Array.from(run);
-  return [...bigramsOf(run), isHangul(run) ? characters[0]! : characters.at(-1)!];
+  return [...characterPairs(run), isHangul(run) ? characters[0]! : characters.at(-1)!];
 }
 
-function termsOfChunk(chunk: string): readonly string[] {
+function chunkTerms(chunk: string): readonly string[] {
   const known = cached.get(chunk);
   if (known !== undefined) return known;
-  const words = wordsOf(chunk);
+  const words = splitIntoWords(chunk);
   const forms = words.flatMap(({ folded, parts }) => [folded, ...parts]).flatMap(withShorterVersions);
-  if (words.length > 1) forms.push(joined(words));
-  const terms = forms.filter((form) => form !== '').map(termOf);
+  if (words.length > 1) forms.push(joinWords(words));
+  const terms = forms.filter((form) => form !== '').map(toIndexTerm);
   if (cached.size >= CACHED_MAX) cached.clear();
   if (chunk.length <= TERM_CHARS_MAX) cached.set(chunk, terms);
   return terms;
@@ -137,13 +137,13 @@ function withShorterVersions(form: string): readonly string[] {
 }
 
 /** Splits an identifier at case changes, underscores and digits. */
-function partsOf(word: string): readonly string[] {
+function identifierParts(word: string): readonly string[] {
   if (/^.[+#]/.test(word)) return []; // C++ must not match C
   const name = word.replace(/(?:\+\+|#)$/, '');
   const isHash = !name.includes('_') && name.split(/\d[\d.]*/).length > 3;
   if (isHash || name.length > IDENTIFIER_CHARS_MAX) return [];
-  const parts = (name.match(PIECE) ?? []).map(fold);
+  const parts = (name.match(PIECE) ?? []).map(foldWord);
   const unnumbered = name.replace(/\d[\d.]*$/, '');
-  if (parts.length > 2 && unnumbered !== name) parts.push(fold(unnumbered.replaceAll('_', ''))); // so that OAuth2 matches OAuth
+  if (parts.length > 2 && unnumbered !== name) parts.push(foldWord(unnumbered.replaceAll('_', ''))); // so that OAuth2 matches OAuth
   return parts.length > 1 || name !== word ? parts : [];
 }

@@ -6,7 +6,7 @@ import { EventEmitter, once } from 'node:events';
 import { backoffMs } from '../../../../core/structures/retry.ts';
 import { BATCH_MAX, type Embedder } from './embedder.ts';
 import { EmbeddingError } from './providers.ts';
-import type { Tracker } from './tracker.ts';
+import type { VectorTracker } from './tracker.ts';
 import type { Vector } from './vector.ts';
 import type { VectorFile } from './vector-file.ts';
 
@@ -18,7 +18,7 @@ export class Backfill {
   /** Why the last run stopped early, or null. */
   failure: unknown = null;
   readonly #embedder: Embedder;
-  readonly #tracker: Tracker;
+  readonly #tracker: VectorTracker;
   readonly #closed: AbortSignal;
   readonly #onFailure: (error: unknown) => void;
   readonly #steps = new EventEmitter().setMaxListeners(0);
@@ -29,7 +29,7 @@ export class Backfill {
   /** Counts replacements of the model, so that no vector of the previous one is stored. */
   #generation = 0;
 
-  constructor(embedder: Embedder, tracker: Tracker, closed: AbortSignal, onFailure: (error: unknown) => void) {
+  constructor(embedder: Embedder, tracker: VectorTracker, closed: AbortSignal, onFailure: (error: unknown) => void) {
     this.#embedder = embedder;
     this.#tracker = tracker;
     this.#closed = closed;
@@ -74,11 +74,11 @@ export class Backfill {
   }
 
   /** Forces the next `verify` to ask the provider. */
-  distrust(): void {
+  expireVerification(): void {
     this.#verifiedAt = -Infinity;
   }
 
-  fits(vector: Vector): boolean {
+  hasModelDimensions(vector: Vector): boolean {
     return vector.length === this.#tracker.file.model?.probe.length;
   }
 
@@ -117,18 +117,18 @@ export class Backfill {
     const texts = chunks.map(({ id, digest }) => memories.get(id)!.chunks.get(digest)!);
     const vectors = await this.#embedder.documents(texts, this.#closed);
     if (vectors.includes(null)) {
-      this.distrust(); // check whether the provider is broken before marking these texts as rejected
+      this.expireVerification(); // check whether the provider is broken before marking these texts as rejected
       await this.verify(this.#closed);
     }
     if (file !== (await this.#tracker.current()) || generation !== this.#generation) return;
-    if (vectors.some((vector) => vector !== null && !this.fits(vector)))
+    if (vectors.some((vector) => vector !== null && !this.hasModelDimensions(vector)))
       throw this.#embedder.invalid('vectors of different lengths');
     file.store(chunks, vectors);
     this.failure = null;
   }
 
   #retryLater(error: unknown): void {
-    this.distrust();
+    this.expireVerification();
     this.#onFailure(error);
     const askedMs = error instanceof EmbeddingError ? Math.min(error.retryAfterMs, RETRY_MS_MAX) : 0;
     const waitMs = backoffMs(this.#failures++, RETRY_MS_MIN, RETRY_MS_MAX);

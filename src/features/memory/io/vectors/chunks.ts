@@ -13,9 +13,9 @@ export interface Chunked {
 }
 
 /** Returns a memory's chunks, or null for a deleted memory or a federation's membership record (in a `control/` scope). */
-export function chunksOf(engram: memory.EngramRecord | null): Chunked | null {
-  if (engram === null || engram.scope.startsWith('control/')) return null;
-  const { scope, text, subject, relation, object, values, events } = engram;
+export function embeddingChunks(record: memory.EngramRecord | null): Chunked | null {
+  if (record === null || record.scope.startsWith('control/')) return null;
+  const { scope, text, subject, relation, object, values, events } = record;
   const fact = [subject, relation, object].filter(Boolean).join(' ');
   const parts = new Set([text, fact, ...values, ...events.map((event) => event.text)]);
   const chunks = split([...parts].filter(Boolean).join('\n'));

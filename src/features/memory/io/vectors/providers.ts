@@ -1,5 +1,5 @@
 /** The two sources of embeddings, an OpenAI-compatible endpoint and an AI SDK model, and the classification of their failures. */
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 
 const RESPONSE_BYTES_MAX = 64 * 2 ** 20; // a batch of the largest vectors takes about 10 MB
 const DETAIL_CHARS_MAX = 200;
@@ -65,7 +65,7 @@ export function endpointProvider(base: string, model: string, apiKey: string): P
     try {
       // Do not follow redirects, which would send the texts to a server that the user did not name.
       const response = await fetch(url, { method: 'POST', headers, body, signal, redirect: 'manual' });
-      return [response, await textOf(response, label)];
+      return [response, await readBoundedBody(response, label)];
     } catch (error) {
       if (error instanceof EmbeddingError) throw error;
       const { code = 'the connection failed' } = ((error as Error).cause ?? {}) as { readonly code?: string };
@@ -78,13 +78,13 @@ export function endpointProvider(base: string, model: string, apiKey: string): P
     batchMax: undefined,
     async embed(texts, signal, onUsage) {
       const [response, text] = await post(texts, signal);
-      const body = parsed(text);
+      const body = parseJsonObject(text);
       if (response.ok) {
         const usage = Object(body?.['usage']) as Record<string, unknown>;
         onUsage(usage['total_tokens'] ?? usage['prompt_tokens']);
         return inOrder(body?.['data']);
       }
-      const detail = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), explanationOf(body));
+      const detail = secrets.reduce((rest, secret) => rest.replaceAll(secret, '***'), errorExplanation(body));
       throw statusError(label, response.status, detail, response.headers.get('retry-after'));
     },
   };
@@ -106,8 +106,8 @@ export function sdkProvider(model: EmbeddingModel): Provider {
         const { name, statusCode, responseHeaders } = Object(error) as SdkError;
         if (typeof statusCode === 'number' && statusCode >= 300)
           throw statusError(label, statusCode, '', responseHeaders?.['retry-after']);
-        const isOfNetwork = /^(?:Cannot connect|fetch failed)/.test(messageOf(error));
-        if (isOfNetwork) throw new EmbeddingError('unavailable', `${label} is unreachable`);
+        const isNetworkError = /^(?:Cannot connect|fetch failed)/.test(errorMessage(error));
+        if (isNetworkError) throw new EmbeddingError('unavailable', `${label} is unreachable`);
         throw new EmbeddingError('input', `${label} failed`, typeof name === 'string' ? name : '');
       }
     },
@@ -127,7 +127,7 @@ function statusError(label: string, status: number, detail: string, retryAfter: 
   return new EmbeddingError(kind, `${label} answered with HTTP ${status}`, detail, Number(retryAfter) * 1000 || 0);
 }
 
-async function textOf({ body }: Response, label: string): Promise<string> {
+async function readBoundedBody({ body }: Response, label: string): Promise<string> {
   const parts: Uint8Array[] = [];
   let bytes = 0;
   for await (const part of (body ?? []) as AsyncIterable<Uint8Array>) {
@@ -139,7 +139,7 @@ async function textOf({ body }: Response, label: string): Promise<string> {
   return Buffer.concat(parts).toString();
 }
 
-function parsed(text: string): Readonly<Record<string, unknown>> | null {
+function parseJsonObject(text: string): Readonly<Record<string, unknown>> | null {
   try {
     return Object(JSON.parse(text)) as Record<string, unknown>;
   } catch {
@@ -147,7 +147,7 @@ function parsed(text: string): Readonly<Record<string, unknown>> | null {
   }
 }
 
-function explanationOf(body: ReturnType<typeof parsed>): string {
+function errorExplanation(body: ReturnType<typeof parseJsonObject>): string {
   const error = body?.['error'];
   const candidates = [(Object(error) as { readonly message?: unknown }).message, error, body?.['message']];
   return candidates.find((candidate) => typeof candidate === 'string') ?? '';

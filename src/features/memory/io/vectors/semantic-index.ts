@@ -2,13 +2,13 @@
  * Semantic search over a memory's embeddings. It bounds the time that a recall waits for the model, and reports what it could not
  * search as `gaps`.
  */
-import { messageOf } from '../../../../core/kernel/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { Similar, SimilarResult } from '../recall/similar.ts';
 import { Backfill } from './backfill.ts';
 import type { Embedder } from './embedder.ts';
 import { nearest } from './nearest.ts';
 import { EmbeddingError } from './providers.ts';
-import type { Tracker } from './tracker.ts';
+import type { VectorTracker } from './tracker.ts';
 import type { Vector } from './vector.ts';
 
 const CANDIDATES = 200; // more than any result limit, because duplicates are merged afterwards
@@ -33,7 +33,7 @@ export interface EmbeddingStatus {
 
 export class SemanticIndex implements Similar {
   readonly #embedder: Embedder;
-  readonly #tracker: Tracker;
+  readonly #tracker: VectorTracker;
   readonly #backfill: Backfill;
   readonly #closed: AbortSignal;
   readonly #isBrief: boolean;
@@ -43,7 +43,7 @@ export class SemanticIndex implements Similar {
   #backlogTo = 0;
   #warnedAt = -Infinity;
 
-  constructor(embedder: Embedder, tracker: Tracker, closed: AbortSignal, isBrief: boolean) {
+  constructor(embedder: Embedder, tracker: VectorTracker, closed: AbortSignal, isBrief: boolean) {
     this.#embedder = embedder;
     this.#tracker = tracker;
     this.#closed = closed;
@@ -71,7 +71,7 @@ export class SemanticIndex implements Similar {
       return { ids, gaps: this.#gaps(file.count('pending', scopes), file.count('rejected', scopes)) };
     } catch (error) {
       if (isTimeout(error)) this.#pause = { until: performance.now() + timeoutMs * PAUSE_TIMEOUTS, error };
-      this.#backfill.distrust();
+      this.#backfill.expireVerification();
       this.#failed(error);
       return keywordsOnly(error);
     }
@@ -85,7 +85,7 @@ export class SemanticIndex implements Similar {
         const file = await this.#tracker.current();
         if (!this.#backfill.isRunning) {
           file.requeueRejected();
-          this.#backfill.distrust();
+          this.#backfill.expireVerification();
         }
         // Verify the model here only if nothing is pending. A backfill run does it itself, and outlasts `timeoutMs`, so it also
         // notices a provider that never answers.
@@ -105,7 +105,7 @@ export class SemanticIndex implements Similar {
       embedded: file.countEmbedded(),
       pending: file.count('pending'),
       rejected: file.count('rejected'),
-      error: failure === null ? null : messageOf(failure),
+      error: failure === null ? null : errorMessage(failure),
     };
   }
 
@@ -116,10 +116,10 @@ export class SemanticIndex implements Similar {
     if (embedded.status === 'rejected') throw embedded.reason;
     const query = embedded.value;
     if (query === null) throw this.#embedder.invalid('no vector for the query');
-    if (this.#backfill.fits(query)) return query;
-    this.#backfill.distrust();
+    if (this.#backfill.hasModelDimensions(query)) return query;
+    this.#backfill.expireVerification();
     await this.#backfill.verify(signal);
-    if (!this.#backfill.fits(query)) throw this.#embedder.invalid('vectors of different lengths');
+    if (!this.#backfill.hasModelDimensions(query)) throw this.#embedder.invalid('vectors of different lengths');
     return query;
   }
 
@@ -149,7 +149,7 @@ export class SemanticIndex implements Similar {
     const { failure } = this.#backfill;
     const searched = (count: number): string =>
       `${count} ${count === 1 ? 'memory was' : 'memories were'} searched by keywords only`;
-    const next = failure === null ? 'skein memory embed finishes it' : reasonOf(failure);
+    const next = failure === null ? 'skein memory embed finishes it' : shortMessage(failure);
     return [
       ...(pending === 0 ? [] : [`${searched(pending)}, because embedding is not complete: ${next}`]),
       ...(rejected === 0 ? [] : [`${searched(rejected)}, because the embedding model rejected the text`]),
@@ -162,16 +162,16 @@ export class SemanticIndex implements Similar {
     this.#tracker.recover(error);
     if (this.#isBrief || performance.now() - this.#warnedAt < WARNING_EVERY_MS) return;
     this.#warnedAt = performance.now();
-    process.emitWarning(`semantic recall falls back to keywords: ${reasonOf(error)}`, 'SkeinWarning');
+    process.emitWarning(`semantic recall falls back to keywords: ${shortMessage(error)}`, 'SkeinWarning');
   }
 }
 
 function keywordsOnly(error: unknown): SimilarResult {
-  return { ids: [], gaps: [`semantic search is unavailable, so only keywords were used: ${reasonOf(error)}`] };
+  return { ids: [], gaps: [`semantic search is unavailable, so only keywords were used: ${shortMessage(error)}`] };
 }
 
-function reasonOf(error: unknown): string {
-  return messageOf(error).slice(0, REASON_CHARS_MAX).toWellFormed();
+function shortMessage(error: unknown): string {
+  return errorMessage(error).slice(0, REASON_CHARS_MAX).toWellFormed();
 }
 
 function isTimeout(error: unknown): error is EmbeddingError {

@@ -9,20 +9,20 @@ import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite } from '../../../../core/ports/index.ts';
 import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
 import type { Follower } from '../recall/position.ts';
-import { type Chunked, chunksOf } from './chunks.ts';
+import { type Chunked, embeddingChunks } from './chunks.ts';
 import { isDamage, removeVectors, VectorFile } from './vector-file.ts';
 
 const PAGE = 256;
 const FLUSH_MS = 50; // changes within this time share a transaction and a request
 
-export interface TrackerOptions {
+export interface VectorTrackerOptions {
   readonly path: string;
   readonly keys: SegmentKeys | null;
   readonly records: RecordSource;
 }
 
-export class Tracker implements Follower {
-  readonly #options: TrackerOptions;
+export class VectorTracker implements Follower {
+  readonly #options: VectorTrackerOptions;
   readonly #onChange: () => void;
   /** The JSON of each changed memory, or null if it was deleted. */
   readonly #changes = new Map<string, string | null>();
@@ -34,7 +34,7 @@ export class Tracker implements Follower {
   #position: string | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(options: TrackerOptions, onChange: () => void) {
+  constructor(options: VectorTrackerOptions, onChange: () => void) {
     this.#options = options;
     this.#onChange = onChange;
   }
@@ -85,13 +85,13 @@ export class Tracker implements Follower {
     if (this.#changes.size === 0) return;
     const { file } = this;
     file.transaction(() => {
-      for (const [id, json] of this.#changes) file.update(id, chunksOf(JSON.parse(json ?? 'null') as memory.EngramRecord | null));
+      for (const [id, json] of this.#changes) file.update(id, embeddingChunks(JSON.parse(json ?? 'null') as memory.EngramRecord | null));
     });
     this.#changes.clear();
   }
 
   read(id: string): Chunked | null {
-    return chunksOf(this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null);
+    return embeddingChunks(this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null);
   }
 
   /** Removes the bytes of deleted vectors from the file. If that fails, it deletes the file. */
@@ -143,7 +143,7 @@ export class Tracker implements Follower {
     const stored = new Set(page.map(({ key }) => key));
     file.transaction(() => {
       for (const id of file.idsBetween(after, last)) if (!stored.has(id)) file.update(id, null);
-      for (const { key, value } of page) file.update(key, chunksOf(value as unknown as memory.EngramRecord));
+      for (const { key, value } of page) file.update(key, embeddingChunks(value as unknown as memory.EngramRecord));
     });
     this.#comparedTo = last;
   }

@@ -3,7 +3,7 @@
  * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together.
  */
 import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
-import { CLUSTER, opens, SECTOR } from '../breakers.ts';
+import { CLUSTER, recordOutcomes, SECTOR } from '../breakers.ts';
 import { SHAPE } from '../topology.ts';
 
 interface ClusterMember {
@@ -38,7 +38,7 @@ export class FailureDomain {
     // One successful probe closes the breaker, so ignore the successes if a probe of the same operation failed.
     const succeeded = failed > 0 && this.state(now) === 'half-open' ? 0 : calls.length - failed;
     const at = Math.floor(now);
-    const hasOpened = opens(this.#breaker, succeeded, failed, at);
+    const hasOpened = recordOutcomes(this.#breaker, succeeded, failed, at);
     if (this.state(now) === 'closed') this.openUntil = null;
     const refusal = this.state(now) === 'open' ? this.#breaker!.admit(at) : null;
     if (refusal?.ok === false) this.openUntil = at + refusal.retryAfterMs;
@@ -84,7 +84,7 @@ export class Clusters {
   }
 
   /** Returns the cluster that the host's next member joins, opening a new one if the last is full. */
-  vacancy(host: string): Cluster {
+  clusterForNewMember(host: string): Cluster {
     const clusters = this.#byHost.get(host) ?? [];
     this.#byHost.set(host, clusters);
     if ((clusters.at(-1)?.members.length ?? Infinity) >= SHAPE.agentsPerCluster)

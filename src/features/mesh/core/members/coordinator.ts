@@ -3,7 +3,7 @@
  * are its "sector". It keeps the member list, takes part in two-phase operations on the members' behalf, and forwards callers'
  * requests to the root. Operations that are limited to this sector are run by an embedded root.
  */
-import { classOfImpedance } from '../classes.ts';
+import { classifyImpedance } from '../classes.ts';
 import { electLead } from './clusters.ts';
 import { Downlinks, earliest, Uplink } from './connections.ts';
 import { chunks } from './link.ts';
@@ -39,7 +39,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   #census: { readonly members: number; readonly at: number } | undefined;
   #isRetired = false;
   /** Replies that wait until their changes are stored. */
-  readonly #held: (() => void)[] = [];
+  readonly #pendingReplies: (() => void)[] = [];
   #effects: CoordinatorEffect[] = [];
 
   constructor(options: CoordinatorOptions) {
@@ -56,7 +56,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
           this.#sector.roster.removeHost(host, now);
           for (const run of this.#runs.values()) run.loseHost(host);
         },
-        message: (host, message, now) => this.#hearHost(host, message, now),
+        message: (host, message, now) => this.#onHostMessage(host, message, now),
       }),
       emit: (effect) => this.#effects.push(effect),
     };
@@ -120,7 +120,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const { hosts, emit } = this.#sector;
     hosts.expire(now);
     this.#sendCensus(now);
-    if (this.#sector.store.flush(now)) for (const answer of this.#held.splice(0)) answer();
+    if (this.#sector.store.flush(now)) for (const answer of this.#pendingReplies.splice(0)) answer();
     do {
       for (const [id, run] of this.#runs) {
         run.poll(now);
@@ -173,7 +173,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
           if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
           else this.#survey(survey, now, this.#sector.emit);
       },
-      message: (message, now) => this.#hearRoot({ uplink, requests }, message, now),
+      message: (message, now) => this.#onRootMessage({ uplink, requests }, message, now),
     });
     const requests: Requests = new Requests(uplink, this.#sector.emit);
     return { uplink, requests };
@@ -198,7 +198,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return frames.length + effects.length > 0;
   }
 
-  #hearRoot({ uplink, requests }: RootConnection, message: RootToSector, now: number): void {
+  #onRootMessage({ uplink, requests }: RootConnection, message: RootToSector, now: number): void {
     switch (message.type) {
       case 'invite': {
         const run = this.#runs.get(message.run) ?? new SectorRun(this.#sector, uplink, message, now);
@@ -230,11 +230,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         });
       }
       default:
-        return requests.hear(message);
+        return requests.receive(message);
     }
   }
 
-  #hearHost(host: string, message: unknown, now: number): void {
+  #onHostMessage(host: string, message: unknown, now: number): void {
     const { roster, hosts } = this.#sector;
     if (!isHostMessage(message)) return this.#dropHost(host, 'it sent an invalid message', now);
     if (message.type === 'join') {
@@ -242,7 +242,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       for (const spec of message.members) (roster.join(host, spec) ? members : taken).push(spec.name);
       hosts.send(host, { type: 'joined', members, taken });
     } else if (message.type === 'leave') for (const name of message.members) roster.leave(host, name);
-    else if (this.#runs.get(message.run)?.hear(host, message, now) === false)
+    else if (this.#runs.get(message.run)?.receive(host, message, now) === false)
       this.#dropHost(host, 'it reported something that it was not asked to do', now);
   }
 
@@ -268,7 +268,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       });
     if (!heal && !quarantine) return answer();
     store.touch();
-    this.#held.push(answer);
+    this.#pendingReplies.push(answer);
   }
 
   #describe(member: Member, now: number): MemberInfo {
@@ -292,7 +292,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       delayMs,
       prepareMs,
       impedanceMs,
-      class: classOfImpedance(impedanceMs),
+      class: classifyImpedance(impedanceMs),
       clockOffsetMs: host.offsetMs - (root?.offsetMs ?? 0),
       clockBoundMs: host.boundMs + (root?.boundMs ?? 0),
     };

@@ -3,7 +3,7 @@
  * may start while the mesh is degraded.
  */
 import { isMeshOpen } from '../breakers.ts';
-import { allowedIn, modeOf, RESTRICTIONS } from '../modes.ts';
+import { allowedIn, modeForActiveShare, RESTRICTIONS } from '../modes.ts';
 import type { ActRequest, MeshHealth, SectorCounts, SectorHealthReport } from './types.ts';
 
 /** How long members that vanished without leaving count against the mesh's health. */
@@ -14,7 +14,7 @@ export function meshHealth(sectors: readonly SectorCounts[]): Omit<MeshHealth, '
   const members = sectors.reduce((sum, sector) => sum + sector.members, 0);
   const active = sectors.reduce((sum, sector) => sum + sector.active, 0);
   const isOpen = isMeshOpen(sectors.filter(({ breaker }) => breaker === 'open').length, sectors.length);
-  return { mode: modeOf(members === 0 ? 1 : active / members), members, active, breaker: isOpen ? 'open' : 'closed' };
+  return { mode: modeForActiveShare(members === 0 ? 1 : active / members), members, active, breaker: isOpen ? 'open' : 'closed' };
 }
 
 /** Returns why the operation may not start, or null if it may. An operation without a priority is always admitted. */
@@ -46,7 +46,7 @@ export class Census {
   #hasChanged = false;
 
   /** Records a node's member count. `known` is the node's copy of the sizes from an earlier root. */
-  hear(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
+  record(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
     for (const [other, size] of known)
       if (!this.#sizes.has(other)) this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
     this.#sizes.set(node, { members, forgetAt: Infinity });

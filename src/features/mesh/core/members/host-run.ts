@@ -46,7 +46,7 @@ export class HostRun {
    */
   #staged: Batch | null = null;
   /** Batches that were told to commit. Their members' `phase` is updated lazily, which also avoids iterating at T. */
-  readonly #told: Batch[] = [];
+  readonly #commitBatches: Batch[] = [];
   #isCommitting = false;
   #send: (message: HostToSector) => void;
   #at: number | null;
@@ -190,7 +190,7 @@ export class HostRun {
     const [at, quietUntil] = [this.#until, isQuiet ? this.#until + QUIET_MS : -Infinity];
     for (const batch of [this.#staged, this.#takeReady()]) {
       if (batch === null || batch.names.length === 0) continue;
-      this.#told.push(batch);
+      this.#commitBatches.push(batch);
       this.#isCommitting = true;
       effects.push({ type: 'commit', operation: this.operation, names: batch.names, at, quietUntil });
     }
@@ -203,7 +203,7 @@ export class HostRun {
   }
 
   #markCommitting(): void {
-    while (this.#told.length > 0) for (const member of this.#told.pop()!.members) member.phase = 'committing';
+    while (this.#commitBatches.length > 0) for (const member of this.#commitBatches.pop()!.members) member.phase = 'committing';
   }
 
   #voteAt(): number {
@@ -230,7 +230,7 @@ export class HostRun {
     this.#phase = 'closing';
     this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
     this.#queue.length = 0;
-    if (this.#told.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
+    if (this.#commitBatches.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
     this.#markCommitting();
     for (const member of this.#participants.values()) {
       if (wasAwaited && member.phase === 'preparing' && now - member.startedAt > member.leadMs) member.result.fault = 'hung';

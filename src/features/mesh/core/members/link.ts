@@ -120,10 +120,10 @@ export class Link<Out> {
     }
     const isRetry = now >= this.#retransmitAt;
     const end = this.#acknowledged + this.#unacknowledged.length;
-    const frameOf = (seq: number): Frame => ({ ...head, seq, message: this.#unacknowledged[seq - this.#acknowledged] });
+    const messageFrame = (seq: number): Frame => ({ ...head, seq, message: this.#unacknowledged[seq - this.#acknowledged] });
     const repeatTo = isRetry ? Math.min(this.#transmitted, this.#acknowledged + RETRANSMIT_FRAMES_MAX) : 0;
-    for (let seq = this.#acknowledged; seq < repeatTo; seq++) frames.push(frameOf(seq));
-    for (let seq = this.#transmitted; seq < end; seq++) frames.push(frameOf(seq));
+    for (let seq = this.#acknowledged; seq < repeatTo; seq++) frames.push(messageFrame(seq));
+    for (let seq = this.#transmitted; seq < end; seq++) frames.push(messageFrame(seq));
     this.#transmitted = end;
     if (isRetry) this.#retries = Math.min(this.#retries + 1, 8);
     if (isRetry || (this.#retransmitAt === Infinity && end > this.#acknowledged)) {
@@ -137,8 +137,8 @@ export class Link<Out> {
 
   wakeAt(): number {
     const inFlight = this.#transmitted - this.#acknowledged;
-    const hasNews = this.#owesAck || this.#pongs.length > 0 || this.#unacknowledged.length > inFlight;
-    if (hasNews || (inFlight > 0 && this.#retransmitAt === Infinity)) return -Infinity;
+    const hasOutput = this.#owesAck || this.#pongs.length > 0 || this.#unacknowledged.length > inFlight;
+    if (hasOutput || (inFlight > 0 && this.#retransmitAt === Infinity)) return -Infinity;
     return Math.min(this.#pingAt, this.#retransmitAt);
   }
 
@@ -148,7 +148,7 @@ export class Link<Out> {
     // The clocks also drift during the exchange, which widens its bound.
     const padMs = driftMs(now - sent);
     const exchange = { sent: now - tripMs - padMs, received: answered, answered, returned: now + padMs };
-    if (this.#clock.hear(exchange) === 'impossible') return;
+    if (this.#clock.addExchange(exchange) === 'impossible') return;
     if (this.#trips.push(tripMs) > PINGS_KEPT) this.#trips.shift();
     if (this.#trips.length < QUICK_PINGS) this.#pingAt = -Infinity;
     const sorted = this.#trips.toSorted((a, b) => a - b);

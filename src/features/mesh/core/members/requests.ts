@@ -63,7 +63,7 @@ export class Requests {
     return unanswered;
   }
 
-  hear(message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>): void {
+  receive(message: Extract<RootToSector, { type: 'outcomes' | 'result' | 'failed' | 'members' }>): void {
     if (message.type === 'members') {
       const { query, sectors } = message;
       const members = this.#surveys.get(query)?.members ?? [];

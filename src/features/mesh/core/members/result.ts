@@ -20,11 +20,11 @@ export function isException({ outcome, lateMs, reason }: MemberResult, windowMs:
   return outcome === 'committed' ? Math.abs(lateMs ?? Infinity) > windowMs : outcome !== 'aborted' || reason !== decisionReason;
 }
 
-export function resultOf(
+export function buildActResult(
   id: string,
   begin: BeginRecord,
   { decision, reason, at }: DecisionRecord,
-  reportOf: (node: string) => SectorReport,
+  sectorReport: (node: string) => SectorReport,
 ): ActResult {
   const { action, windowMs, quarantined } = begin;
   const absent = begin.absent.map((name): MemberResult => ({
@@ -33,13 +33,13 @@ export function resultOf(
     outcome: 'missed',
     reason: 'no active member with this name matches',
   }));
-  const members = [...begin.sectors.flatMap(({ node }) => reportOf(node).report), ...absent];
+  const members = [...begin.sectors.flatMap(({ node }) => sectorReport(node).report), ...absent];
   const invited = begin.sectors.reduce((sum, sector) => sum + sector.invited, absent.length);
   const counts = countOutcomes(members, windowMs);
   for (const { node } of begin.sectors)
-    for (const key of Object.keys(counts) as (keyof OutcomeCounts)[]) counts[key] += reportOf(node).summary?.[key] ?? 0;
+    for (const key of Object.keys(counts) as (keyof OutcomeCounts)[]) counts[key] += sectorReport(node).summary?.[key] ?? 0;
   counts.unknown += invited - counts.invited;
-  const silent = begin.sectors.filter((sector) => countReported(reportOf(sector.node)) < sector.invited).map(({ node }) => node);
+  const silent = begin.sectors.filter((sector) => countReported(sectorReport(sector.node)) < sector.invited).map(({ node }) => node);
   const unreachable = [...begin.unreachable, ...silent];
   return { id, action, decision, reason, at, windowMs, counts: { ...counts, invited, quarantined }, unreachable, members };
 }

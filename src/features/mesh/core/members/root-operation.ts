@@ -12,7 +12,7 @@ import { admissionRefusal, type Census } from './health.ts';
 import { chunks } from './link.ts';
 import type { StoreEffect, StoreInput } from './machines.ts';
 import type { MeshFailure, Offer, OutcomeCounts, Resumed, RootToSector, SectorToRoot } from './messages.ts';
-import { countReported, resultOf } from './result.ts';
+import { countReported, buildActResult } from './result.ts';
 import type { ActRequest, ActResult, BeginRecord, DecisionRecord, MemberResult, OperationRecords } from './types.ts';
 
 const WINDOW_MS = 50;
@@ -65,8 +65,8 @@ export class RootOperation {
   /** The digest of each calling node's request. */
   readonly #callers = new Map<string, string>();
   /** Attempts at this operation that sectors still hold, and that must be released. */
-  readonly #held: [node: string, run: string][] = [];
-  #asked: { readonly request: ActRequest; readonly digest: string; readonly at: number } | undefined;
+  readonly #heldRuns: [node: string, run: string][] = [];
+  #request: { readonly request: ActRequest; readonly digest: string; readonly at: number } | undefined;
   #phase: 'storing' | 'inviting' | 'resuming' | 'voting' | 'reporting' = 'storing';
   #write = { records: {} as OperationRecords, startedAt: 0, attempts: 0 };
   /** When the invitation ends or the store is tried again. */
@@ -90,10 +90,10 @@ export class RootOperation {
     this.#store({}, now);
   }
 
-  ask(node: string, request: ActRequest, now: number): void {
+  addCaller(node: string, request: ActRequest, now: number): void {
     const digest = sha256Hex(sortedJson([request.action, request.payload]));
     this.#callers.set(node, digest);
-    this.#asked ??= { request, digest, at: now };
+    this.#request ??= { request, digest, at: now };
   }
 
   cancel(reason = 'the caller cancelled it'): void {
@@ -101,18 +101,18 @@ export class RootOperation {
   }
 
   noteUnfinished(node: string, run: string): void {
-    this.#held.push([node, run]);
+    this.#heldRuns.push([node, run]);
   }
 
   /** Sends a sector what it needs in the current phase. It is idempotent. */
-  brief(node: string): void {
+  syncSector(node: string): void {
     if (this.#phase === 'resuming') return this.#root.sectors.send(node, { type: 'resume', run: this.run });
     const part = this.#parts.get(node);
     if (part === undefined) return;
     const { sectors } = this.#root;
     const { run } = this;
     if (this.#phase === 'inviting') {
-      const { action, members, labels, priority } = this.#asked!.request;
+      const { action, members, labels, priority } = this.#request!.request;
       const selection = { action, ...(members && { members }), ...(labels && { labels }) };
       if (part.offer === undefined)
         sectors.send(node, { type: 'invite', run, id: this.#id, selection, obeysBreakers: priority !== undefined });
@@ -130,7 +130,7 @@ export class RootOperation {
     this.#callers.delete(node);
   }
 
-  hear(
+  receive(
     node: string,
     message: Extract<SectorToRoot, { type: 'offer' | 'votes' | 'report' | 'summary' | 'forgotten' | 'resumed' }>,
   ): void {
@@ -161,7 +161,7 @@ export class RootOperation {
       this.#root.storeMs = Math.max(now - this.#write.startedAt, this.#root.storeMs / 2);
     const { begin, decision, result } = input.records;
     if (begin === undefined) {
-      if (this.#asked !== undefined) return this.#invite(this.#asked.request, now);
+      if (this.#request !== undefined) return this.#invite(this.#request.request, now);
       this.#release();
       this.isDone = true;
       return;
@@ -178,7 +178,7 @@ export class RootOperation {
       this.#enter('reporting');
     } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined))
       this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
-    else if (begin.run === this.#ownRun) this.#openBallot(this.#asked!.request.payload, now);
+    else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
     else this.#askToResume(now);
   }
 
@@ -194,10 +194,10 @@ export class RootOperation {
       if (now >= this.#until || !isAwaited) this.#resume(now);
     } else if (this.#phase === 'inviting') {
       if (now >= this.#until || !this.#awaits((part) => part.offer === undefined, now))
-        this.#store({ begin: this.#beginning() }, now);
+        this.#store({ begin: this.#buildBeginRecord() }, now);
     } else if (!this.#awaits((part) => countReported(part) < part.invited, now)) {
       this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
-      this.#store({ result: resultOf(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
+      this.#store({ result: buildActResult(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
     }
   }
 
@@ -214,7 +214,7 @@ export class RootOperation {
 
   #enter(phase: 'inviting' | 'voting' | 'reporting'): void {
     this.#phase = phase;
-    for (const node of this.#parts.keys()) this.brief(node);
+    for (const node of this.#parts.keys()) this.syncSector(node);
   }
 
   #invite({ at, timeoutMs = Infinity }: ActRequest, now: number): void {
@@ -223,8 +223,8 @@ export class RootOperation {
     this.#enter('inviting');
   }
 
-  #beginning(): BeginRecord {
-    const { request, digest, at: askedAt } = this.#asked!;
+  #buildBeginRecord(): BeginRecord {
+    const { request, digest, at: askedAt } = this.#request!;
     const parts = [...this.#parts];
     const found = new Set(parts.flatMap(([, part]) => part.offer?.found ?? []));
     const unreachable = parts.filter(([, part]) => part.offer === undefined).map(([node]) => node);
@@ -232,7 +232,7 @@ export class RootOperation {
       askedAt,
       ...Object.fromEntries(TERMS.flatMap((key) => (request[key] === undefined ? [] : [[key, request[key]]]))),
     };
-    this.#refusal = this.#refuse(request, unreachable);
+    this.#refusal = this.#checkAdmission(request, unreachable);
     return {
       run: this.#ownRun,
       action: request.action,
@@ -248,7 +248,7 @@ export class RootOperation {
     };
   }
 
-  #refuse(request: ActRequest, unreachable: readonly string[]): string | null {
+  #checkAdmission(request: ActRequest, unreachable: readonly string[]): string | null {
     if (request.quorum === 1 && request.members === undefined && unreachable.length > 0)
       return `every member is required, but these nodes did not answer: ${unreachable.join(', ')}`;
     const parts = [...this.#parts.values()];
@@ -265,13 +265,13 @@ export class RootOperation {
     this.#until = now + RESUME_MS;
     for (const node of new Set([...this.#root.nodes(), ...this.#parts.keys()])) {
       this.#resumed.set(node, undefined);
-      this.brief(node);
+      this.syncSector(node);
     }
   }
 
   /** The payload is not stored, so a sector that lacks the plan takes part only if a caller has repeated the request. */
   #resume(now: number): void {
-    const request = this.#asked?.digest === this.#begin!.digest ? this.#asked.request : undefined;
+    const request = this.#request?.digest === this.#begin!.digest ? this.#request.request : undefined;
     const shifts: number[] = [];
     for (const [node, part] of this.#parts) {
       const state = this.#resumed.get(node);
@@ -346,8 +346,8 @@ export class RootOperation {
   }
 
   #release(): void {
-    for (const node of this.#parts.keys()) this.#held.push([node, this.run]);
-    for (const [node, run] of this.#held) this.#root.sectors.send(node, { type: 'release', run });
+    for (const node of this.#parts.keys()) this.#heldRuns.push([node, this.run]);
+    for (const [node, run] of this.#heldRuns) this.#root.sectors.send(node, { type: 'release', run });
   }
 
   #answer({ members, ...result }: ActResult): void {

@@ -40,7 +40,7 @@ export class Root implements Machine<RootInput, RootEffect> {
         for (const operation of this.#operations.values()) operation.disconnect(node);
         for (const [query, { caller }] of this.#surveys) if (caller === node) this.#surveys.delete(query);
       },
-      message: (node, message, now) => this.#hear(node, message as SectorToRoot, now),
+      message: (node, message, now) => this.#onMessage(node, message as SectorToRoot, now),
     });
     this.#context = {
       sectors,
@@ -55,13 +55,13 @@ export class Root implements Machine<RootInput, RootEffect> {
   }
 
   handle(input: RootInput, now: number): void {
-    const patienceUntil = now + (this.#options.linkTimeoutMs ?? LINK_TIMEOUT_MS);
-    this.#startupUntil ??= patienceUntil;
+    const waitUntil = now + (this.#options.linkTimeoutMs ?? LINK_TIMEOUT_MS);
+    this.#startupUntil ??= waitUntil;
     switch (input.type) {
       case 'frame':
         return this.#context.sectors.receive(input.node, input.frame, now);
       case 'nodes':
-        for (const node of input.nodes) if (!this.#liveNodes?.has(node)) this.#awaited.set(node, patienceUntil);
+        for (const node of input.nodes) if (!this.#liveNodes?.has(node)) this.#awaited.set(node, waitUntil);
         for (const node of this.#liveNodes ?? []) {
           if (input.nodes.includes(node)) continue;
           this.#awaited.delete(node);
@@ -109,7 +109,7 @@ export class Root implements Machine<RootInput, RootEffect> {
   }
 
   #connect(node: string): void {
-    for (const operation of this.#operations.values()) operation.brief(node);
+    for (const operation of this.#operations.values()) operation.syncSector(node);
     for (const [query, { asked, answers }] of this.#surveys) {
       if (answers.get(node)?.isComplete !== false) continue;
       answers.set(node, { members: [], isComplete: false });
@@ -123,16 +123,16 @@ export class Root implements Machine<RootInput, RootEffect> {
     return this.#operations.get(id)!;
   }
 
-  #hear(node: string, message: SectorToRoot, now: number): void {
+  #onMessage(node: string, message: SectorToRoot, now: number): void {
     switch (message.type) {
       case 'act':
-        return this.#operation(message.request.id, now).ask(node, message.request, now);
+        return this.#operation(message.request.id, now).addCaller(node, message.request, now);
       case 'cancel':
         return this.#operations.get(message.id)?.cancel(message.reason);
       case 'unfinished':
         return this.#operation(message.id, now).noteUnfinished(node, message.run);
       case 'census':
-        return this.#context.census.hear(node, message.members, message.known, now);
+        return this.#context.census.record(node, message.members, message.known, now);
       case 'survey': {
         if (message.heal) this.#context.census.heal(message.selection.members);
         const query = this.#serial++;
@@ -152,7 +152,7 @@ export class Root implements Machine<RootInput, RootEffect> {
         return;
       }
       default:
-        for (const operation of this.#operations.values()) if (operation.run === message.run) operation.hear(node, message);
+        for (const operation of this.#operations.values()) if (operation.run === message.run) operation.receive(node, message);
     }
   }
 }

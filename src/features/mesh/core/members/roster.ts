@@ -51,7 +51,7 @@ function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
  * Returns the key that groups members whose usual times for an action are within a factor of e. A stall of 100 ms triples a short
  * `prepare` and hardly changes a long one, so the two must not share a safety ratio.
  */
-function groupOf(action: string, usualMs: number): string {
+function durationGroup(action: string, usualMs: number): string {
   return `${Math.floor(naturalLog(usualMs + NOISE_MS))} ${action}`;
 }
 
@@ -64,7 +64,7 @@ export class Roster {
   readonly #quarantines = new Map<string, Quarantine>();
   /** For each member that left a tripped cluster, that breaker's `openUntil`. */
   readonly #tripped = new Map<string, number>();
-  /** By `groupOf`, the tracked quantile of log(measured / usual), which the members of a group share. */
+  /** By `durationGroup`, the tracked quantile of log(measured / usual), which the members of a group share. */
   readonly #spreads = new Map<string, { logRatio: number; samples: number }>();
 
   constructor(node = 'local') {
@@ -101,7 +101,7 @@ export class Roster {
   join(host: string, { name, actions, labels = NO_LABELS, prepareMs }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
-    const cluster = this.clusters.vacancy(host);
+    const cluster = this.clusters.clusterForNewMember(host);
     const [quarantine = null, openUntil] = [this.#quarantines.get(name), this.#tripped.get(name)];
     if (this.#tripped.delete(name)) cluster.restore(openUntil!);
     const member = { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0, cluster, quarantine };
@@ -142,9 +142,9 @@ export class Roster {
   /** Like `heal` for the members that are not connected, of which only the names are known. */
   healAbsent({ members }: MemberSelection): string[] {
     const named = new Set(members);
-    const isMeant = (name: string): boolean => members === undefined || named.has(this.clusters.sector.name) || named.has(name);
-    for (const name of this.#tripped.keys()) if (isMeant(name)) this.#tripped.delete(name);
-    return this.absent().filter((name) => isMeant(name) && this.#quarantines.delete(name));
+    const isSelected = (name: string): boolean => members === undefined || named.has(this.clusters.sector.name) || named.has(name);
+    for (const name of this.#tripped.keys()) if (isSelected(name)) this.#tripped.delete(name);
+    return this.absent().filter((name) => isSelected(name) && this.#quarantines.delete(name));
   }
 
   /** The quarantined members that are not connected. */
@@ -192,7 +192,7 @@ export class Roster {
       const measuredMs = member.measuredMs[member.actions.indexOf(action)]!;
       const usualMs = Number.isNaN(measuredMs) ? member.declaredMs : measuredMs;
       if (usualMs === undefined) return null;
-      const spread = this.#spreads.get(groupOf(action, usualMs));
+      const spread = this.#spreads.get(durationGroup(action, usualMs));
       const ratio = spread === undefined ? PRIOR_RATIO : naturalExp(spread.logRatio);
       return Math.ceil((usualMs + NOISE_MS) * ratio - NOISE_MS);
     });
@@ -238,7 +238,7 @@ export class Roster {
   /** Returns the member's new usual time. */
   #learn(action: string, usualMs: number, sampleMs: number): number {
     if (Number.isNaN(usualMs)) return sampleMs;
-    const group = groupOf(action, usualMs);
+    const group = durationGroup(action, usualMs);
     const residual = naturalLog((sampleMs + NOISE_MS) / (usualMs + NOISE_MS));
     const spread = this.#spreads.get(group) ?? { logRatio: naturalLog(PRIOR_RATIO), samples: 0 };
     this.#spreads.set(group, spread);

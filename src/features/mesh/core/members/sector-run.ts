@@ -3,7 +3,7 @@
  * to the processes that host the members, and aggregates their votes and reports for the root.
  */
 import type { ClockEstimate } from '../clock-bound.ts';
-import { priorityOf } from '../conflicts.ts';
+import { conflictPriority } from '../conflicts.ts';
 import type { Cluster } from './clusters.ts';
 import type { Downlinks, Uplink } from './connections.ts';
 import { chunks, driftMs } from './link.ts';
@@ -161,7 +161,7 @@ export class SectorRun {
   }
 
   /** Handles a host's votes or report. Returns false if the message contradicts what the host was asked to do. */
-  hear(host: string, message: Extract<HostToSector, { run: string }>, now: number): boolean {
+  receive(host: string, message: Extract<HostToSector, { run: string }>, now: number): boolean {
     const group = this.#groups.get(host);
     if (group === undefined || group.results.length === group.members.length) return true;
     this.#hasNewVotes = true;
@@ -253,7 +253,7 @@ export class SectorRun {
     const isNewlyQuarantined = roster.observe(member, this.#action, result);
     if (type !== undefined) {
       const sector = roster.clusters.sector.name;
-      const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: priorityOf(type, 1) };
+      const conflict = { member: name, sector, type, detail, operation: this.id, at: now, priority: conflictPriority(type, 1) };
       roster.isolate(member, { reason: `${type}: ${detail}`, conflict });
     } else if (fault !== undefined || result.prepareMs !== undefined)
       this.#calls.push({ cluster: member.cluster, isFault: fault !== undefined });

@@ -7,9 +7,9 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { work } from '../../../../core/contracts/index.ts';
 import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../../../../runtime/embedded/exec.ts';
-import { agentActivity, type AgentNeeds } from './activity.ts';
+import { agentActivity, type AgentActivityDependencies } from './activity.ts';
 import { Meter } from './meter.ts';
-import { agentsOnPath, loginOf, resolveAgent } from './presets/presets.ts';
+import { agentsOnPath, detectLogin, resolveAgent } from './presets/presets.ts';
 
 let home: string;
 let workspace: string;
@@ -65,7 +65,7 @@ const TASK = {
 async function run(
   agent: work.AgentSpec,
   over: Partial<work.AgentPayload> = {},
-  more: Partial<AgentNeeds> = {},
+  more: Partial<AgentActivityDependencies> = {},
   signal = new AbortController().signal,
 ): Promise<work.AgentResult> {
   const watched: string[] = [];
@@ -456,7 +456,7 @@ describe('variables and folders of a preset', () => {
   });
 
   test('OPENAI_API_KEY is no login of codex', () => {
-    expect(['OPENAI_API_KEY', 'CODEX_API_KEY'].map((name) => loginOf('codex', { HOME: home, [name]: 'k' }).seen)).toEqual([
+    expect(['OPENAI_API_KEY', 'CODEX_API_KEY'].map((name) => detectLogin('codex', { HOME: home, [name]: 'k' }).seen)).toEqual([
       null,
       'CODEX_API_KEY',
     ]);

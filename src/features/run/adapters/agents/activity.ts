@@ -11,23 +11,23 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { removeTree } from '../repository/remove-tree.ts';
-import { cloudOf } from './agent-variables.ts';
+import { selectedCloud } from './agent-variables.ts';
 import { failureLine } from './failure-line.ts';
 import { prepareLaunch } from './launch.ts';
 import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
-import type { AgentNeeds } from './needs.ts';
-import { type Preset, presetBehind } from './presets/preset-table.ts';
-import { type AgentError, oneLine, refusalOf } from './provider-errors.ts';
+import type { AgentActivityDependencies } from './needs.ts';
+import { type Preset, presetForAgent } from './presets/preset-table.ts';
+import { type AgentError, oneLine, classifyProviderError } from './provider-errors.ts';
 import { shortTemp } from './short-temp.ts';
 import type { Usage } from './usage.ts';
-import { KEEP_BYTES, OUTPUT_BYTES_MAX, type Ran, runWatched } from './watched-run.ts';
+import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './watched-run.ts';
 
-export type { AgentNeeds, LoopDetector } from './needs.ts';
+export type { AgentActivityDependencies, LoopDetector } from './needs.ts';
 
 const TAIL_MAX = 4096;
-const SAID_MAX = 2000;
+const FINAL_MESSAGE_MAX = 2000;
 
-export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPayload, work.AgentResult> {
+export function agentActivity(dependencies: AgentActivityDependencies): ActivityFunction<work.AgentPayload, work.AgentResult> {
   return async (payload, io) => {
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
     const temp = shortTemp(payload.workspace);
@@ -35,8 +35,8 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
     await clear(); // remove leftovers of a crashed attempt
     mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
     mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
-    const changes = payload.sandbox === 'full' ? null : await needs.watch(payload.repository);
-    const { memory: ask } = needs;
+    const changes = payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
+    const { memory: ask } = dependencies;
     let memory = NO_MEMORY;
     try {
       // Recorded agents and goal programs (those with `only` set) read no prompt, so they get no memories.
@@ -44,8 +44,8 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
         memory = await openMemoryAccess((request) => ask(payload, request), scratch, temp, io.signal);
       const result =
         payload.agent.kind === 'recorded'
-          ? await play(payload, io, needs, join(scratch, 'tmp'))
-          : await labour(payload, io, needs, scratch, temp, memory);
+          ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
+          : await runAgent(payload, io, dependencies, scratch, temp, memory);
       return { ...result, touched: changes === null ? [] : await changes() };
     } finally {
       await memory.close();
@@ -54,37 +54,37 @@ export function agentActivity(needs: AgentNeeds): ActivityFunction<work.AgentPay
   };
 }
 
-type Worked = Omit<work.AgentResult, 'touched'>;
+type AgentOutcome = Omit<work.AgentResult, 'touched'>;
 
 /** Runs the agent program and builds its result. If the session to resume is gone, starts the program again with a new one. */
-async function labour(
+async function runAgent(
   payload: work.AgentPayload,
   io: ActivityIo,
-  needs: AgentNeeds,
+  dependencies: AgentActivityDependencies,
   scratch: string,
   temp: string,
   memory: MemoryAccess,
-): Promise<Worked> {
+): Promise<AgentOutcome> {
   const { agent } = payload;
-  const preset = agent.kind === 'preset' ? presetBehind(agent) : undefined;
-  const launch = await prepareLaunch(payload, needs, scratch, temp, memory);
+  const preset = agent.kind === 'preset' ? presetForAgent(agent) : undefined;
+  const launch = await prepareLaunch(payload, dependencies, scratch, temp, memory);
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const first = launch(session !== null);
-  let ran = await runWatched(first, payload, io, needs);
+  let ran = await runMonitored(first, payload, io, dependencies);
   if (session !== null && preset !== undefined && sessionIsGone(ran, preset))
-    ran = await runWatched(launch(false), payload, io, needs);
+    ran = await runMonitored(launch(false), payload, io, dependencies);
 
-  await clearLitter(payload.workspace, before, preset);
+  await removeAgentFiles(payload.workspace, before, preset);
   const { result, usage, looped, over } = ran;
   if (result.ended === 'not-started') {
     const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
     throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, { retryable: false });
   }
   const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
-  const error = result.ended === 'exit' ? errorOf(agent, ran) : null;
-  const provider = error === null ? null : withRemedy(refusalOf(error), payload, first.env);
-  const said = endOf(agent.usage === 'none' ? plainText(result.stdout) : usage.said, SAID_MAX);
+  const error = result.ended === 'exit' ? findAgentError(agent, ran) : null;
+  const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, first.env);
+  const said = lastChars(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX);
   const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
   return {
     exitCode: result.exitCode,
@@ -96,7 +96,7 @@ async function labour(
     tokens: usage.tokens,
     ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
-    tail: tailOf(result, usage, error),
+    tail: outputTail(result, usage, error),
     output,
     ...(said === '' ? {} : { said }),
     ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
@@ -109,7 +109,7 @@ const GEMINI_EXIT_LOGIN = 41;
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
 /** Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error. */
-function errorOf({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: Ran): AgentError | null {
+function findAgentError({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: AgentProcessOutcome): AgentError | null {
   if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
   const lines = plainText(stderr).split('\n');
   if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
@@ -143,8 +143,8 @@ function withRemedy(
   env: Readonly<Record<string, string>>,
 ): work.ProviderRefusal | null {
   if (refusal?.kind !== 'login') return refusal;
-  const preset = presetBehind(agent);
-  const folder = preset === undefined || sandbox !== 'full' ? null : (cloudOf(preset, env)?.folder ?? null);
+  const preset = presetForAgent(agent);
+  const folder = preset === undefined || sandbox !== 'full' ? null : (selectedCloud(preset, env)?.folder ?? null);
   const variable = /Missing environment variable: `(\w+)`/.exec(refusal.message)?.[1];
   const remedy =
     variable !== undefined && !agent.passEnv.includes(variable)
@@ -156,7 +156,7 @@ function withRemedy(
 }
 
 /** Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. This uses no tokens. */
-async function play(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeeds, temp: string): Promise<Worked> {
+async function applyRecording(payload: work.AgentPayload, io: ActivityIo, dependencies: AgentActivityDependencies, temp: string): Promise<AgentOutcome> {
   const directory = payload.agent.argv[1] ?? '';
   const name = payload.task.id.replaceAll(/[^\w.-]/g, '-');
   const attempt = payload.failures.length + 1;
@@ -166,7 +166,7 @@ async function play(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeed
     if ((await stat(path).catch(() => null))?.isFile() !== true) continue;
     const result = await io.exec(['git', 'apply', '--whitespace=nowarn', path], {
       cwd: payload.workspace,
-      env: { ...(await needs.environment([], temp)), GIT_CONFIG_NOSYSTEM: '1', GIT_CONFIG_GLOBAL: '/dev/null' },
+      env: { ...(await dependencies.environment([], temp)), GIT_CONFIG_NOSYSTEM: '1', GIT_CONFIG_GLOBAL: '/dev/null' },
       timeoutMs: payload.agent.timeout,
       keepBytes: KEEP_BYTES,
       outputBytesMax: OUTPUT_BYTES_MAX,
@@ -186,14 +186,14 @@ async function play(payload: work.AgentPayload, io: ActivityIo, needs: AgentNeed
  * Whether resuming failed because the session no longer exists. Returns false once anything was spent, because restarting would
  * pay for the same work twice.
  */
-function sessionIsGone({ result, usage }: Ran, preset: Preset): boolean {
+function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): boolean {
   if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
   if ((usage.cost ?? 0) > 0 || (usage.tokens ?? 0) > 0) return false;
   return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(preset.resumeLost);
 }
 
 /** Removes files that the agent program created for its own use at the workspace root. Entries that existed before are kept. */
-async function clearLitter(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
+async function removeAgentFiles(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
   if (preset?.litter === undefined) return;
   for (const name of await readdir(workspace).catch(() => [])) {
     const litter = preset.litter.some((prefix) => name.startsWith(prefix));
@@ -201,16 +201,16 @@ async function clearLitter(workspace: string, before: readonly string[], preset:
   }
 }
 
-function tailOf(result: ExecResult, usage: Usage, error: AgentError | null): string {
+function outputTail(result: ExecResult, usage: Usage, error: AgentError | null): string {
   const stderr = result.stderr.toString('utf8').trim();
-  const words = [usage.said, error?.message ?? ''].join('\n').trim();
-  const said = words !== '' ? words : result.stdout.toString('utf8').trim();
-  if (result.exitCode === 0 || stderr === '') return endOf(said, TAIL_MAX);
-  return `${endOf(said, TAIL_MAX / 2)}\n${endOf(stderr, TAIL_MAX / 2)}`.trim();
+  const messages = [usage.said, error?.message ?? ''].join('\n').trim();
+  const said = messages !== '' ? messages : result.stdout.toString('utf8').trim();
+  if (result.exitCode === 0 || stderr === '') return lastChars(said, TAIL_MAX);
+  return `${lastChars(said, TAIL_MAX / 2)}\n${lastChars(stderr, TAIL_MAX / 2)}`.trim();
 }
 
 /** Returns the last `length` characters. The UTF-8 round trip replaces a split surrogate pair, which a record cannot store. */
-function endOf(text: string, length: number): string {
+function lastChars(text: string, length: number): string {
   return Buffer.from(text.slice(-length)).toString();
 }
 

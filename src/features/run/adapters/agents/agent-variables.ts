@@ -25,20 +25,20 @@ const CREDENTIAL = /_(?:KEY|KEY_ID|TOKEN|TOKEN_BEDROCK|SECRET|PASSWORD|PASSPHRAS
 
 /** Names for `passEnv`: the preset's keys, and every other credential of its providers that is set. */
 export function credentialNames(preset: Preset | undefined, env: Env): string[] {
-  return [...(preset?.keys ?? []), ...namesOf(preset, env).filter((name) => CREDENTIAL.test(name))];
+  return [...(preset?.keys ?? []), ...matchingVariableNames(preset, env).filter((name) => CREDENTIAL.test(name))];
 }
 
 /** Returns the names of the non-secret variables that are set. They are passed to agents with network access. */
 export function settingNames(preset: Preset | undefined, env: Env): string[] {
-  return namesOf(preset, env).filter((name) => !CREDENTIAL.test(name));
+  return matchingVariableNames(preset, env).filter((name) => !CREDENTIAL.test(name));
 }
 
 /**
  * Returns the cloud provider that `env` selects, or null. `selectedBy` is the selecting variable. `folder` is the credentials
  * folder, which the sandbox hides, or null if an environment variable supplies the credentials.
  */
-export function cloudOf(preset: Preset, env: Env): { readonly selectedBy: string; readonly folder: string | null } | null {
-  const [selectedBy, cloud] = cloudsOf(preset, env)[0] ?? [];
+export function selectedCloud(preset: Preset, env: Env): { readonly selectedBy: string; readonly folder: string | null } | null {
+  const [selectedBy, cloud] = enabledClouds(preset, env)[0] ?? [];
   if (selectedBy === undefined || cloud === undefined) return null;
   const hasKey = Object.keys(env).some((name) => cloud.key.test(name) && env[name] !== '');
   return { selectedBy, folder: hasKey ? null : cloud.folder };
@@ -48,14 +48,14 @@ export function hasProxy(env: Env): boolean {
   return Object.keys(env).some((name) => /^https?_proxy$/i.test(name) && env[name] !== '');
 }
 
-function cloudsOf(preset: Preset | undefined, env: Env): (readonly [string, (typeof CLOUDS)[keyof typeof CLOUDS]])[] {
+function enabledClouds(preset: Preset | undefined, env: Env): (readonly [string, (typeof CLOUDS)[keyof typeof CLOUDS]])[] {
   return Object.entries(preset?.clouds ?? {})
     .filter(([name]) => !/^(?:0|false|no|off|)$/i.test(env[name] ?? ''))
     .map(([name, cloud]) => [name, CLOUDS[cloud]]);
 }
 
-function namesOf(preset: Preset | undefined, env: Env): string[] {
-  const patterns = [...NETWORK, ...(preset?.variables ?? []), ...cloudsOf(preset, env).flatMap(([, { variables }]) => variables)];
+function matchingVariableNames(preset: Preset | undefined, env: Env): string[] {
+  const patterns = [...NETWORK, ...(preset?.variables ?? []), ...enabledClouds(preset, env).flatMap(([, { variables }]) => variables)];
   const matches = (name: string, pattern: string): boolean =>
     pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
   return Object.keys(env)

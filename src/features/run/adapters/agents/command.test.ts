@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { work } from '../../../../core/contracts/index.ts';
-import { commandOf, failureText, fill, promptText, variables, type CommandValues } from './command.ts';
+import { expandCommand, failureText, fillPlaceholders, promptText, commandVariables, type CommandValues } from './command.ts';
 import { placeholderInCode, placeholderNotes, shellLine } from './shell-line.ts';
 
 const values = (over: Partial<CommandValues>): CommandValues => ({
@@ -63,7 +63,7 @@ describe('a value never becomes shell text', () => {
       fc.property(fc.array(hostile, { minLength: 20, maxLength: 20 }), (texts) => {
         for (const line of lines) {
           const script = texts.map((_, i) => `SKEIN_TASK=$T${i}; ${shellLine(line)}; printf '\\036'`).join('\n');
-          const env = Object.fromEntries(texts.map((text, i) => [`T${i}`, variables(values({ task: text })).SKEIN_TASK!]));
+          const env = Object.fromEntries(texts.map((text, i) => [`T${i}`, commandVariables(values({ task: text })).SKEIN_TASK!]));
           const seen = execFileSync('sh', ['-c', script], { env, encoding: 'utf8' });
           expect(seen).toBe(texts.map((text) => `${Buffer.from(text.replaceAll('\0', '')).toString('utf8')}\x1e`).join(''));
         }
@@ -74,9 +74,9 @@ describe('a value never becomes shell text', () => {
 
   const HOSTILE = 'a  "b" \'c\' `echo ran` $(echo ran) $HOME \\ ; * \n end';
   const output = (line: string, text = HOSTILE): string => {
-    const [program, ...args] = commandOf(['sh', '-c', line], values({ task: text }));
+    const [program, ...args] = expandCommand(['sh', '-c', line], values({ task: text }));
     return execFileSync(program!, args, {
-      env: { PATH: process.env.PATH, ...variables(values({ task: text })) },
+      env: { PATH: process.env.PATH, ...commandVariables(values({ task: text })) },
       encoding: 'utf8',
     });
   };
@@ -129,11 +129,11 @@ describe('a value never becomes shell text', () => {
   });
 
   test('a value that looks like a placeholder is not filled again', () => {
-    expect(fill('--message={task}', values({ task: '{failure}', failure: 'secret' }))).toBe('--message={failure}');
+    expect(fillPlaceholders('--message={task}', values({ task: '{failure}', failure: 'secret' }))).toBe('--message={failure}');
   });
 
   test('only the line after sh -c is shell text; its further arguments are values', () => {
-    expect(commandOf(['sh', '-c', 'run "$1"', 'sh', '{task}'], values({ task: 'a b' }))).toEqual([
+    expect(expandCommand(['sh', '-c', 'run "$1"', 'sh', '{task}'], values({ task: 'a b' }))).toEqual([
       'sh',
       '-c',
       'run "$1"',

@@ -52,11 +52,11 @@ export function failureText(failures: readonly string[]): string {
 }
 
 /** Instructions shared by all tasks. They come first so that the provider's prompt cache can reuse them. */
-const RULE =
+const SHARED_INSTRUCTIONS =
   'Work in the current directory and leave the change in the files. Do not commit, push or change git settings: the change is ' +
   'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; such a change does not land without review.';
 
-const CONTINUES =
+const RESUME_NOTE =
   'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
 
 /**
@@ -64,22 +64,22 @@ const CONTINUES =
  * because it may be passed as a positional argument.
  */
 export function promptText(task: work.TaskSpec, failure: string, continues = false, dependencies?: work.Dependencies): string {
-  const parts = [RULE, `Task ${task.id}: ${taskText(task)}`, ...directoryText(task)];
+  const parts = [SHARED_INSTRUCTIONS, `Task ${task.id}: ${taskText(task)}`, ...directoryText(task)];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
   if (task.checks.length > 0) parts.push(`These commands must pass afterwards:\n${task.checks.join('\n')}`);
   if (failure !== '') parts.push(`Earlier attempts at this task were rejected. What was wrong:\n\n${failure}`);
-  if (continues) parts.push(CONTINUES);
+  if (continues) parts.push(RESUME_NOTE);
   if (dependencies !== undefined) parts.splice(2, 0, resultsText(dependencies, Infinity));
   return parts.join('\n\n');
 }
 
 /** Replaces placeholders in one pass, so a value that itself looks like a placeholder is not expanded. */
-export function fill(argument: string, values: CommandValues): string {
+export function fillPlaceholders(argument: string, values: CommandValues): string {
   return argument.replace(PLACEHOLDER, (_, name: keyof CommandValues) => withoutNul(values[name]));
 }
 
 /** Returns the values as environment variables, which is how a shell command line reads them. */
-export function variables(values: CommandValues): Record<string, string> {
+export function commandVariables(values: CommandValues): Record<string, string> {
   return {
     SKEIN_TASK: withoutNul(values.task),
     SKEIN_FILES: withoutNul(values.files),
@@ -93,10 +93,10 @@ export function variables(values: CommandValues): Record<string, string> {
 }
 
 /** Expands the placeholders in `argv`. In an `sh -c` script they become references to environment variables. */
-export function commandOf(argv: readonly string[], values: CommandValues): string[] {
-  if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined) return argv.map((argument) => fill(argument, values));
+export function expandCommand(argv: readonly string[], values: CommandValues): string[] {
+  if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined) return argv.map((argument) => fillPlaceholders(argument, values));
   const dashed = new Set((['task', 'files', 'prompt'] as const).filter((name) => values[name].startsWith('-')));
-  return ['sh', '-c', shellLine(argv[2], dashed), ...argv.slice(3).map((argument) => fill(argument, values))];
+  return ['sh', '-c', shellLine(argv[2], dashed), ...argv.slice(3).map((argument) => fillPlaceholders(argument, values))];
 }
 
 function withoutNul(value: string): string {

@@ -10,9 +10,9 @@ import { setTimeout } from 'node:timers/promises';
 import { lineSplitter } from './lines.ts';
 import type { JournalReader } from './usage.ts';
 
-const LOOK_MS = 500; // frequent enough, since a model response takes seconds
+const POLL_MS = 500; // frequent enough, since a model response takes seconds
 const HEAD_BYTES = 4096; // the session id is near the start of the first line
-const LOOK_BYTES_MAX = 8 * 1024 * 1024; // per file and poll; the next poll reads the rest
+const POLL_BYTES_MAX = 8 * 1024 * 1024; // per file and poll; the next poll reads the rest
 
 export interface JournalOptions {
   /** The program's state folder. */
@@ -31,28 +31,28 @@ export interface JournalOptions {
 
 /** Polls the session's logs and resolves after the final poll. Unreadable files are ignored. */
 export async function followJournal({ folder, pattern, session, reader, onTokens, ended }: JournalOptions): Promise<void> {
-  const followed = new Map<string, Followed | null>(); // null marks a file of another session
+  const followed = new Map<string, JournalTail | null>(); // null marks a file of another session
   let directory: string | null = null;
-  let told = 0;
+  let reported = 0;
   for (let isLast = false; !isLast;) {
     // oxlint-disable-next-line no-await-in-loop -- one look after another
-    isLast = await setTimeout(LOOK_MS, false, { signal: ended }).catch(() => true);
+    isLast = await setTimeout(POLL_MS, false, { signal: ended }).catch(() => true);
     const id = session();
     if (id === null || !/^[\w-]{8,64}$/.test(id)) continue;
     // oxlint-disable-next-line no-await-in-loop -- as above
-    directory ??= await directoryOf(folder, pattern, id);
+    directory ??= await findJournalDirectory(folder, pattern, id);
     if (directory === null) continue;
     // oxlint-disable-next-line no-await-in-loop -- as above
-    const paths = await Promise.all([directory, join(directory, id)].map(journalsIn));
+    const paths = await Promise.all([directory, join(directory, id)].map(listJournals));
     let tokens = 0;
     for (const path of paths.flat()) {
       // oxlint-disable-next-line no-await-in-loop -- as above
-      if (!followed.has(path)) followed.set(path, (await isOf(path, id)) ? new Followed(path, reader()) : null);
+      if (!followed.has(path)) followed.set(path, (await belongsToSession(path, id)) ? new JournalTail(path, reader()) : null);
       const file = followed.get(path);
       // oxlint-disable-next-line no-await-in-loop -- as above
       if (file != null) tokens += await file.read();
     }
-    if (tokens > told) onTokens((told = tokens));
+    if (tokens > reported) onTokens((reported = tokens));
   }
 }
 
@@ -60,18 +60,18 @@ export async function followJournal({ folder, pattern, session, reader, onTokens
  * Finds the directory of the session's log. Sub-agent logs are in the same directory, or in a subdirectory named after the
  * session.
  */
-async function directoryOf(folder: string, pattern: string, session: string): Promise<string | null> {
+async function findJournalDirectory(folder: string, pattern: string, session: string): Promise<string | null> {
   for await (const path of glob(pattern.replace('{session}', session.slice(0, 8)), { cwd: folder }))
-    if (await isOf(join(folder, path), session)) return dirname(join(folder, path));
+    if (await belongsToSession(join(folder, path), session)) return dirname(join(folder, path));
   return null;
 }
 
-async function journalsIn(directory: string): Promise<string[]> {
+async function listJournals(directory: string): Promise<string[]> {
   const names = await readdir(directory).catch(() => []);
   return names.filter((name) => name.endsWith('.jsonl')).map((name) => join(directory, name));
 }
 
-async function isOf(path: string, session: string): Promise<boolean> {
+async function belongsToSession(path: string, session: string): Promise<boolean> {
   return dirname(path).endsWith(session) || (await read(path, 0, HEAD_BYTES)).includes(session);
 }
 
@@ -93,7 +93,7 @@ async function read(path: string, from: number, max: number): Promise<Buffer> {
 }
 
 /** Reads one log file incrementally and returns its running token total. */
-class Followed {
+class JournalTail {
   readonly #path: string;
   readonly #reader: JournalReader;
   readonly #lines: ReturnType<typeof lineSplitter>;
@@ -106,7 +106,7 @@ class Followed {
   }
 
   async read(): Promise<number> {
-    const bytes = await read(this.#path, this.#offset, LOOK_BYTES_MAX);
+    const bytes = await read(this.#path, this.#offset, POLL_BYTES_MAX);
     this.#offset += bytes.length;
     this.#lines.push(bytes);
     return this.#reader.tokens();

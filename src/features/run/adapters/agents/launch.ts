@@ -6,25 +6,25 @@ import { isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { claimsFromStart } from '../task-directory.ts';
-import { acpJob, acpProgram, acpReadable } from './acp/agent.ts';
+import { serializeAcpJob, acpClientCommand, acpReadablePaths } from './acp/agent.ts';
 import { hasProxy, settingNames } from './agent-variables.ts';
 import {
-  commandOf,
+  expandCommand,
   type CommandValues,
   failureText,
   filesText,
   fitsArgument,
   promptText,
   taskText,
-  variables,
+  commandVariables,
 } from './command.ts';
 import { mcpExtensionText, memoriesText, type MemoryAccess } from './memory/access.ts';
-import { modelOf, programOf, readableOf } from './model/choice.ts';
+import { parseModelArgv, modelAgentCommand, installationPaths } from './model/choice.ts';
 import type { ModelJob } from './model/main.ts';
-import type { AgentNeeds, Briefing } from './needs.ts';
+import type { AgentActivityDependencies, Briefing } from './needs.ts';
 import { presetCommand } from './presets/preset-command.ts';
-import { presetBehind, presetStartedBy } from './presets/preset-table.ts';
-import { pathOf, prepareState } from './state-folders.ts';
+import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts';
+import { resolveStatePath, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 
 // What a critical task bids for priority at `skein models serve`: a quarter of a client's usual credits.
@@ -52,18 +52,18 @@ export interface Launch {
  */
 export async function prepareLaunch(
   payload: work.AgentPayload,
-  needs: AgentNeeds,
+  dependencies: AgentActivityDependencies,
   scratch: string,
   temp: string,
   memory: MemoryAccess,
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
-  const preset = presetBehind(agent) ?? presetStartedBy(agent);
-  const whole = valuesOf(payload, needs, scratch, memoriesText(memory.memories));
-  const values = withinArguments(whole);
+  const preset = presetForAgent(agent) ?? presetInShellCommand(agent);
+  const fullValues = commandValues(payload, dependencies, scratch, memoriesText(memory.memories));
+  const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
-  const shared = needs.shared?.(payload.run) ?? null;
+  const shared = dependencies.shared?.(payload.run) ?? null;
   writeFileSync(
     taskFile,
     JSON.stringify(
@@ -89,22 +89,22 @@ export async function prepareLaunch(
   );
 
   const settings = agent.network ? settingNames(preset, process.env) : [];
-  const given = await needs.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
-  const state = await prepareState(preset, given, payload);
+  const baseEnv = await dependencies.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
+  const state = await prepareState(preset, baseEnv, payload);
   // Claude Code refuses to start with additional MCP servers if an administrator manages its server list.
   const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
-  const ofMemory = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
-  const own = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
-  const env = { ...given, ...state.env, ...ofMemory, ...own };
+  const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
+  const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
+  const env = { ...baseEnv, ...state.env, ...memoryEnv, ...attemptEnv };
   const readable = [
-    ...(agent.kind === 'model' ? readableOf() : agent.kind === 'acp' ? acpReadable(agent.argv) : []),
-    ...(preset?.readable ?? []).map((path) => pathOf({ paths: [path] }, given)),
+    ...(agent.kind === 'model' ? installationPaths() : agent.kind === 'acp' ? acpReadablePaths(agent.argv) : []),
+    ...(preset?.readable ?? []).map((path) => resolveStatePath({ paths: [path] }, baseEnv)),
   ];
   const server = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
   const extension =
     server === undefined || preset?.mcpExtension === undefined
       ? {}
-      : { privateFile: { path: join(pathOf(preset.state[0]!, env), preset.mcpExtension), text: mcpExtensionText(server) } };
+      : { privateFile: { path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension), text: mcpExtensionText(server) } };
   const sandbox: Sandbox = {
     mode: payload.sandbox,
     writable: [workspace, scratch, temp, ...state.writable],
@@ -112,24 +112,24 @@ export async function prepareLaunch(
     ...(readable.length === 0 ? {} : { readable }),
     preserved: state.preserved,
     ...extension,
-    home: given.HOME ?? homedir(),
+    home: baseEnv.HOME ?? homedir(),
   };
-  const briefing = (await needs.briefing?.(payload)) ?? { prefix: '', delta: '' };
+  const briefing = (await dependencies.briefing?.(payload)) ?? { prefix: '', delta: '' };
   const isUnknown = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
-  const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, given, state.writable) : [];
+  const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
   const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
   const common = { env, sandbox, logins, loginFolders, journal: null };
 
   return (isResuming) => {
     if (agent.kind === 'model')
-      return { ...common, argv: programOf(agent.argv), ...modelInput(payload, whole.prompt, briefing, env) };
-    if (agent.kind === 'acp') return { ...common, argv: acpProgram(agent.argv), stdin: acpJob(payload, whole.prompt) };
+      return { ...common, argv: modelAgentCommand(agent.argv), ...modelInput(payload, fullValues.prompt, briefing, env) };
+    if (agent.kind === 'acp') return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
     // A shell command reads the values from environment variables. A preset gets them as arguments instead.
     if (agent.kind !== 'preset' || preset === undefined) {
-      const argv = commandOf(isResuming ? withResume(agent) : agent.argv, values);
-      return { ...common, argv, env: { ...env, ...variables(values) } };
+      const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
+      return { ...common, argv, env: { ...env, ...commandVariables(values) } };
     }
-    const message = fitsArgument(whole.prompt) ? preset.message : (preset.longMessage ?? []);
+    const message = fitsArgument(fullValues.prompt) ? preset.message : (preset.longMessage ?? []);
     const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
     const command = presetCommand(preset, agent, {
       message,
@@ -142,39 +142,39 @@ export async function prepareLaunch(
     });
     return {
       ...common,
-      argv: commandOf(command.argv, { ...values, session }),
+      argv: expandCommand(command.argv, { ...values, session }),
       env: { ...command.env, ...env },
-      ...(message.some((word) => word.includes('{')) ? {} : { stdin: whole.prompt }),
+      ...(message.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
       ...(preset.newSession === undefined ? {} : { session }),
       stopSignal: preset.stopSignal,
-      journal: preset.journal === undefined ? null : { folder: pathOf(preset.state[0]!, env), pattern: preset.journal },
+      journal: preset.journal === undefined ? null : { folder: resolveStatePath(preset.state[0]!, env), pattern: preset.journal },
     };
   };
 }
 
-function valuesOf(payload: work.AgentPayload, needs: AgentNeeds, scratch: string, memories: string): CommandValues {
+function commandValues(payload: work.AgentPayload, dependencies: AgentActivityDependencies, scratch: string, memories: string): CommandValues {
   const { task, budget } = payload;
   const failure = failureText(payload.failures);
   const review = payload.role === 'reviewer' ? task.text : null;
-  const talk = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
+  const conversationText = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
   const instructions = (): string =>
-    needs.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies);
+    dependencies.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies);
   // A reviewer's prompt must end with the required verdict format, so the memories go first.
   const parts = review === null ? [instructions(), memories] : [memories, review];
   return {
-    task: review ?? taskText(task) + talk,
+    task: review ?? taskText(task) + conversationText,
     files: filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: parts.filter((part) => part !== '').join('\n\n') + talk,
+    prompt: parts.filter((part) => part !== '').join('\n\n') + conversationText,
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };
 }
 
 /** A value that is too long for an argument is written to a file, and replaced by a sentence that names the file. */
-function withinArguments(values: CommandValues): CommandValues {
+function spillLongValues(values: CommandValues): CommandValues {
   const fitted = (['task', 'files', 'prompt'] as const).map((name) => {
     if (fitsArgument(values[name])) return [name, values[name]];
     const path = join(values.scratch, `${name}.md`);
@@ -206,10 +206,10 @@ function modelInput(
   { agent, budget, repository, sandbox, task }: work.AgentPayload,
   taskPrompt: string,
   { prefix, delta }: Briefing,
-  given: Readonly<Record<string, string>>,
+  baseEnv: Readonly<Record<string, string>>,
 ): Pick<Launch, 'env' | 'stdin'> {
-  const model = modelOf(agent.argv);
-  const { [model?.keyFrom ?? '']: key = '', ...env } = given;
+  const model = parseModelArgv(agent.argv);
+  const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
   // Node ignores the proxy variables unless `NODE_USE_ENV_PROXY` is set. A proxy cannot reach a model server on this machine.
   const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
   const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};

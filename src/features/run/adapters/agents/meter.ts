@@ -9,7 +9,7 @@ import type { Account } from '../../../../runtime/embedded/exec.ts';
 import type { Usage } from './usage.ts';
 
 /** The meter's handle for one running attempt. */
-export interface Metered {
+export interface MeteredAttempt {
   readonly accounts: readonly Account[];
   /** The agent's remaining wall time in this session and the violation to report when it expires, or null if it has no limit. */
   readonly time: { readonly leftMs: number; readonly over: work.Over } | null;
@@ -22,26 +22,26 @@ export class Meter {
   readonly #run: string;
   readonly #limits: work.Limits;
   readonly #tokens: Map<string, number>;
-  readonly #began = performance.now();
-  #sum: number;
+  readonly #startedAt = performance.now();
+  #totalTokens: number;
   #running = 0;
-  #places = Infinity;
+  #maxConcurrency = Infinity;
 
   constructor(run: string, limits: work.Limits, before: Readonly<Record<string, work.Used>>) {
     this.#run = run;
     this.#limits = limits;
     this.#tokens = new Map(Object.entries(before).map(([agent, { tokens }]) => [agent, tokens]));
-    this.#sum = [...this.#tokens.values()].reduce((all, tokens) => all + tokens, 0);
+    this.#totalTokens = [...this.#tokens.values()].reduce((all, tokens) => all + tokens, 0);
   }
 
   /** How many agents can run concurrently within the run's resource limits. */
-  get places(): number {
-    return this.#places;
+  get maxConcurrency(): number {
+    return this.#maxConcurrency;
   }
 
   /** Lowers the concurrency limit by one, after an attempt was stopped to free resources for the others. */
-  gaveWay(): void {
-    this.#places = Math.max(1, Math.min(this.#places, this.#running) - 1);
+  reduceConcurrency(): void {
+    this.#maxConcurrency = Math.max(1, Math.min(this.#maxConcurrency, this.#running) - 1);
   }
 
   /** The supervisor account that covers every process of the run. */
@@ -50,11 +50,11 @@ export class Meter {
   }
 
   /** Starts metering an attempt. `budget` is the amount reserved for it in micro-units, or null for no cap. */
-  begin(task: string, agent: string, budget: number | null = null): Metered {
+  begin(task: string, agent: string, budget: number | null = null): MeteredAttempt {
     const each = this.#limits.each ?? {};
     const isShare = budget !== null && budget < (each.cost ?? Infinity);
     const { wallTime: max, ...all }: Partial<work.AgentAllowance> = this.#limits.agents?.find(({ name }) => name === agent) ?? {};
-    const left = (max ?? 0) - (performance.now() - this.#began);
+    const left = (max ?? 0) - (performance.now() - this.#startedAt);
     let last = 0;
     this.#running += 1;
     return {
@@ -69,14 +69,14 @@ export class Meter {
       at: ({ cost, tokens }) => {
         const more = Math.max(0, (tokens ?? 0) - last);
         last += more;
-        this.#sum += more;
+        this.#totalTokens += more;
         const used = (this.#tokens.get(agent) ?? 0) + more;
         this.#tokens.set(agent, used);
         return (
-          withShare(over('attempt', task, 'cost', cost ?? 0, budget ?? each.cost), isShare) ??
-          over('attempt', task, 'tokens', last, each.tokens) ??
-          over('agent', agent, 'tokens', used, all.tokens) ??
-          over('run', this.#run, 'tokens', this.#sum, this.#limits.all?.tokens)
+          withShare(exceededLimit('attempt', task, 'cost', cost ?? 0, budget ?? each.cost), isShare) ??
+          exceededLimit('attempt', task, 'tokens', last, each.tokens) ??
+          exceededLimit('agent', agent, 'tokens', used, all.tokens) ??
+          exceededLimit('run', this.#run, 'tokens', this.#totalTokens, this.#limits.all?.tokens)
         );
       },
       end: () => {
@@ -91,7 +91,7 @@ function withShare(found: work.Over | null, share: boolean): work.Over | null {
   return found === null || !share ? found : { ...found, share };
 }
 
-function over(
+function exceededLimit(
   scope: work.Over['scope'],
   who: string,
   what: keyof work.Allowance,

@@ -1,7 +1,7 @@
 /** The dependencies injected into the `work.agent` activity, which runs one agent process on one task (see activity.ts). */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../../runtime/embedded/control/server.ts';
-import type { Metered } from './meter.ts';
+import type { MeteredAttempt } from './meter.ts';
 
 export interface LoopDetector {
   /** Consumes one line of agent output. Returns true if the agent is repeating itself and should be stopped. */
@@ -19,7 +19,7 @@ export interface Briefing {
 /** Sends an attempt's request to the run's memory service. Never rejects. */
 export type AskMemory = (payload: work.AgentPayload, request: ControlRequest) => Promise<ControlAnswer>;
 
-export interface AgentNeeds {
+export interface AgentActivityDependencies {
   /**
    * Builds a child process's restricted environment, with `temp` as its temporary directory and the `passEnv` variables passed
    * through.
@@ -33,7 +33,7 @@ export interface AgentNeeds {
   readonly briefing?: (payload: work.AgentPayload) => Promise<Briefing>;
   readonly memory?: AskMemory | undefined;
   /** Starts metering an attempt. If absent, usage limits are not monitored. */
-  readonly meter?: (task: string, agent: string, budget: number | null) => Metered;
+  readonly meter?: (task: string, agent: string, budget: number | null) => MeteredAttempt;
   /** Records what the attempt has used so far. */
   readonly onUsage?: (payload: work.AgentPayload, usage: work.AgentUsage) => Promise<void>;
   /** Snapshots the user's refs, config, hooks and stash. The returned function lists what has changed since. */

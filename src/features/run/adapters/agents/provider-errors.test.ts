@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { refusalOf } from './provider-errors.ts';
+import { classifyProviderError } from './provider-errors.ts';
 
 test.each([
   ['You exceeded your current quota, please check your plan and billing details.', 429, 'quota', undefined],
@@ -17,10 +17,10 @@ test.each([
   ['unexpected status 404 Not Found: no model called rate-limit', null, undefined, undefined],
   ['Internal server error', 500, undefined, undefined],
 ])('"%s" with status %s is %s', (message, status, kind, retryAfterMs) => {
-  const refusal = refusalOf({ message, status });
+  const refusal = classifyProviderError({ message, status });
   expect([refusal?.kind, refusal?.retryAfterMs]).toEqual([kind, retryAfterMs]);
 });
 
 test('a long message becomes one line of 400 characters that shows the cut', () => {
-  expect(refusalOf({ message: `a\nb${'c'.repeat(1000)}`, status: 401 })?.message).toBe(`a b${'c'.repeat(396)}…`);
+  expect(classifyProviderError({ message: `a\nb${'c'.repeat(1000)}`, status: 401 })?.message).toBe(`a b${'c'.repeat(396)}…`);
 });

@@ -34,10 +34,10 @@ const LONG_QUOTA =
 const QUOTA = /exceeded your current quota|quota exceeded|exhausted your (?:capacity|quota)/i;
 const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high demand|resource.{1,10}exhausted/i;
 
-export function refusalOf(error: AgentError): work.ProviderRefusal | null {
+export function classifyProviderError(error: AgentError): work.ProviderRefusal | null {
   if (error.isOwn === true) return null;
-  const retryAfterMs = error.retryAfterMs ?? delayIn(error.message);
-  const kind = kindOf(error, retryAfterMs);
+  const retryAfterMs = error.retryAfterMs ?? parseRetryDelay(error.message);
+  const kind = refusalKind(error, retryAfterMs);
   if (kind === null) return null;
   return { kind, message: oneLine(error.message), ...(retryAfterMs === null ? {} : { retryAfterMs: Math.ceil(retryAfterMs) }) };
 }
@@ -48,11 +48,11 @@ export function oneLine(message: string): string {
   return Buffer.from(line.length <= MESSAGE_MAX ? line : `${line.slice(0, MESSAGE_MAX - 1)}…`).toString();
 }
 
-function kindOf(
+function refusalKind(
   { message, kind = null, ...error }: AgentError,
   retryAfterMs: number | null,
 ): work.ProviderRefusal['kind'] | null {
-  const status = error.status ?? statusIn(message);
+  const status = error.status ?? parseStatus(message);
   if (kind === 'login' || kind === 'quota') return kind;
   if (status === 401 || BAD_KEY.test(message)) return 'login';
   if (status === 402 || NO_CREDIT.test(message)) return 'quota';
@@ -66,7 +66,7 @@ function kindOf(
 }
 
 /** Extracts an HTTP status from text such as "unexpected status 401", "last status: 429" or the provider's JSON body. */
-function statusIn(message: string): number | null {
+function parseStatus(message: string): number | null {
   const found = /\b(?:status|code)"?:? ?([45]\d\d)\b/i.exec(message);
   return found !== null ? Number(found[1]) : message.includes('"invalid_request_error"') ? 400 : null;
 }
@@ -74,7 +74,7 @@ function statusIn(message: string): number | null {
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
 /** Extracts a delay in milliseconds from text such as "try again in 1.5s", "retry in 20 seconds" or "reset after 2h10m". */
-function delayIn(message: string): number | null {
+function parseRetryDelay(message: string): number | null {
   const delay = /(?:try again in|retry in|retry after|reset after) ((?:\d{1,6}(?:\.\d{1,12})? ?(?:ms|s|m|h)){1,3})/i.exec(
     message,
   )?.[1];

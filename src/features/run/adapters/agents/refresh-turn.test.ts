@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { afterRefresh, takeRefreshTurn } from './refresh-turn.ts';
+import { deferAbortUntilRefreshed, acquireRefreshLock } from './refresh-turn.ts';
 
 const NOW = Date.now();
 const jwt = (expiresAt: number) => `e30.${Buffer.from(JSON.stringify({ exp: expiresAt / 1000 })).toString('base64url')}.`;
@@ -12,7 +12,7 @@ function machine(login: object) {
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const save = (content: object) => writeFileSync(join(folder, 'auth.json'), JSON.stringify(content));
   save(login);
-  return { save, take: (signal = new AbortController().signal) => takeRefreshTurn([join(folder, 'auth.json')], signal, folder) };
+  return { save, take: (signal = new AbortController().signal) => acquireRefreshLock([join(folder, 'auth.json')], signal, folder) };
 }
 
 test.each([
@@ -34,7 +34,7 @@ test('the others start, and a stop takes effect, once the login is refreshed', a
   const { save, take } = machine({ refresh: 'first', expires: NOW });
   const stop = new AbortController();
   const turn = (await take())!;
-  const [other, stopped] = [take(), afterRefresh(stop.signal, turn)];
+  const [other, stopped] = [take(), deferAbortUntilRefreshed(stop.signal, turn)];
   stop.abort();
   expect([await take(AbortSignal.timeout(1)), stopped.aborted]).toEqual([null, false]);
   save({ refresh: 'second', expires: NOW + 3_600_000 });

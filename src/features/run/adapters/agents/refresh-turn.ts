@@ -11,7 +11,7 @@ import { dueTokens, parseEntries } from '../../../../runtime/embedded/login-file
 import { entryAt } from '../../../../runtime/embedded/paths.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 
-export interface RefreshTurn {
+export interface RefreshLock {
   /** The lock directory. */
   readonly path: string;
   /** Resolves when the lock is released, whether or not the login was refreshed. */
@@ -24,26 +24,26 @@ export interface RefreshTurn {
 }
 
 const POLL_MS = 100;
-const TURN_MS_MAX = 60_000; // a program refreshes within seconds of its start
+const LOCK_MS_MAX = 60_000; // a program refreshes within seconds of its start
 const STALE_MS = 10_000; // the holder updates the directory's mtime on every poll
 const STOP_DELAY_MS_MAX = 5_000;
 
 /** Expired tokens that an agent ran without refreshing. This process takes no further locks for them. */
-const unused = new Set<string>();
+const unusedTokens = new Set<string>();
 
 /**
  * Acquires the lock, waiting while another agent has it. Returns null if no login in `files` needs a refresh (any more), or if
  * `signal` is aborted.
  */
-export async function takeRefreshTurn(
+export async function acquireRefreshLock(
   files: readonly string[],
   signal: AbortSignal,
   cache: string = cacheHome(),
-): Promise<RefreshTurn | null> {
+): Promise<RefreshLock | null> {
   const lock = join(cache, 'logins', createHash('sha256').update(files.join('\0')).digest('hex').slice(0, 16));
-  const due = (): string[] => files.flatMap(dueIn).filter((token) => !unused.has(token));
+  const due = (): string[] => files.flatMap(tokensDueForRefresh).filter((token) => !unusedTokens.has(token));
   while (!signal.aborted && due().length > 0) {
-    if (tryLock(lock)) return holdTurn(lock, due);
+    if (tryLock(lock)) return holdLock(lock, due);
     // oxlint-disable-next-line no-await-in-loop -- waits for another process
     await sleep(POLL_MS);
   }
@@ -54,16 +54,16 @@ export async function takeRefreshTurn(
  * Returns a signal that delays the abort until the lock is released, for at most `STOP_DELAY_MS_MAX`. A program that is killed
  * between redeeming a token and saving the new one loses both.
  */
-export function afterRefresh(signal: AbortSignal, turn: RefreshTurn | null): AbortSignal {
-  if (turn === null || signal.aborted) return signal;
+export function deferAbortUntilRefreshed(signal: AbortSignal, lock: RefreshLock | null): AbortSignal {
+  if (lock === null || signal.aborted) return signal;
   const delayed = new AbortController();
   const stop = (): void =>
-    void Promise.race([turn.over, sleep(STOP_DELAY_MS_MAX, null, { ref: false })]).then(() => delayed.abort(signal.reason));
+    void Promise.race([lock.over, sleep(STOP_DELAY_MS_MAX, null, { ref: false })]).then(() => delayed.abort(signal.reason));
   signal.addEventListener('abort', stop, { once: true });
   return delayed.signal;
 }
 
-function holdTurn(lock: string, due: () => string[]): RefreshTurn {
+function holdLock(lock: string, due: () => string[]): RefreshLock {
   const tokens = due();
   const began = performance.now();
   let resolve!: () => void;
@@ -73,14 +73,14 @@ function holdTurn(lock: string, due: () => string[]): RefreshTurn {
     if (isOver) return;
     isOver = true;
     clearInterval(timer);
-    if (isUnused) for (const token of due()) unused.add(token);
+    if (isUnused) for (const token of due()) unusedTokens.add(token);
     rmSync(lock, { recursive: true, force: true });
     resolve();
   };
   const timer = setInterval(() => {
     const left = due();
     if (left.length === 0 || tokens.some((token) => !left.includes(token))) return end(false);
-    if (performance.now() - began > TURN_MS_MAX) return end(true);
+    if (performance.now() - began > LOCK_MS_MAX) return end(true);
     try {
       utimesSync(lock, new Date(), new Date());
     } catch {
@@ -90,7 +90,7 @@ function holdTurn(lock: string, due: () => string[]): RefreshTurn {
   return { path: lock, over, end };
 }
 
-function dueIn(file: string): string[] {
+function tokensDueForRefresh(file: string): string[] {
   try {
     return dueTokens(parseEntries(readFileSync(file, 'utf8')) ?? {}, Date.now());
   } catch {

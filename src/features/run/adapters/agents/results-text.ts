@@ -29,7 +29,7 @@ export function resultsText({ results, resultsOmitted }: work.Dependencies, byte
 
 export function resultLines(result: work.TaskResult): string[] {
   const { task, title, commit, checks, checksOmitted, verifiedBy } = result;
-  const verdicts = [...checks.map(({ check, status }) => `${check} ${STATUS[status]}`), ...more(checksOmitted, 'checks')];
+  const verdicts = [...checks.map(({ check, status }) => `${check} ${STATUS[status]}`), ...omittedNote(checksOmitted, 'checks')];
   return [
     `Result of ${task} (commit ${commit.slice(0, 12)}): ${title}`,
     ...changeLines(result).map((line) => `  ${line}`),
@@ -45,8 +45,8 @@ export function changeLines({ files, filesOmitted, signatures, signaturesOmitted
       `${status} ${quotedPath(path)}`,
       ...signatures.filter((each) => each.path === path).map((each) => `  ${each.status}: ${each.signature}`),
     ]),
-    ...more(filesOmitted, 'files'),
-    ...more(signaturesOmitted, 'signatures'),
+    ...omittedNote(filesOmitted, 'files'),
+    ...omittedNote(signaturesOmitted, 'signatures'),
   ];
 }
 
@@ -55,6 +55,6 @@ export function quotedPath(path: string): string {
   return /\p{Cc}/u.test(path) ? JSON.stringify(path) : path;
 }
 
-function more(count: number, what: string): string[] {
+function omittedNote(count: number, what: string): string[] {
   return count === 0 ? [] : [`[${count} more ${what} omitted]`];
 }

@@ -18,7 +18,7 @@ const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'pro
  */
 export function shellLine(line: string, dashed: ReadonlySet<string> = new Set()): string {
   let rewritten = line;
-  for (const { atom, text } of rewrite(atomsOf(line), dashed, false).toSorted((a, b) => b.atom.index - a.atom.index))
+  for (const { atom, text } of rewrite(splitAtoms(line), dashed, false).toSorted((a, b) => b.atom.index - a.atom.index))
     rewritten = rewritten.slice(0, atom.index) + text + rewritten.slice(atom.index + atom.text.length);
   return rewritten;
 }
@@ -28,7 +28,7 @@ export function shellLine(line: string, dashed: ReadonlySet<string> = new Set())
  * is none.
  */
 export function placeholderInCode(line: string): { readonly placeholder: string; readonly program: string } | null {
-  const found = rewrite(atomsOf(line), new Set(), false).find(({ runBy }) => runBy !== null);
+  const found = rewrite(splitAtoms(line), new Set(), false).find(({ runBy }) => runBy !== null);
   return found === undefined ? null : { placeholder: found.atom.text, program: found.runBy! };
 }
 
@@ -38,9 +38,9 @@ export function placeholderInCode(line: string): { readonly placeholder: string;
  */
 export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>): string[] {
   if (kind !== 'shell') return [];
-  const unknown = parse(atomsOf(argv.at(-1)!)).flatMap(({ words }) =>
+  const unknown = parse(splitAtoms(argv.at(-1)!)).flatMap(({ words }) =>
     words.flatMap((word) => {
-      const text = textOf(word);
+      const text = wordText(word);
       return [...text.matchAll(/(?<![$@%^])\{([A-Za-z][\w-]*)\}/g)].flatMap(({ 0: whole, 1: inner = '' }) => {
         if (NAMES.includes(inner)) return [];
         const near = nearest(inner.toLowerCase(), NAMES);
@@ -89,24 +89,24 @@ const INTERPRETER = /(?:^|\/)(?:python[\d.]*|node|bun|deno|perl|ruby|php|lua|fis
 const CODE_FLAG = /^(?:-[a-zA-Z]{0,3}[ceEp]|--eval|--print|eval|-Command)$/;
 const WRAPPER = /^(?:exec|command|env|sudo|nice|nohup|time|timeout|if|then|else|do|[!{]|-.*|\d+[smh]?|\w+=.*)$/s;
 
-function atomsOf(line: string): Atom[] {
+function splitAtoms(line: string): Atom[] {
   const pieces = line.matchAll(new RegExp(`(?<!\\$)${PLACEHOLDER.source}|[^]`, 'g'));
   return [...pieces].map(({ 0: text, index }) => ({ text, index, quote: '', encode: (same) => same }));
 }
 
-const nameOf = (atom: Atom): string | null => (atom.text.length > 1 ? atom.text.slice(1, -1) : null);
-const isUntrusted = (atom: Atom): boolean => UNTRUSTED.has(nameOf(atom) ?? '');
-const textOf = (word: Word): string => word.map(({ text }) => text).join('');
+const placeholderName = (atom: Atom): string | null => (atom.text.length > 1 ? atom.text.slice(1, -1) : null);
+const isUntrusted = (atom: Atom): boolean => UNTRUSTED.has(placeholderName(atom) ?? '');
+const wordText = (word: Word): string => word.map(({ text }) => text).join('');
 
 function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: boolean): Replacement[] {
   const commands = parse(atoms);
   const stdinReader = commands.map(programReadingCode).find((program) => program !== null) ?? null;
   return commands.flatMap(({ words }) => {
-    const texts = words.map(textOf);
+    const texts = words.map(wordText);
     return words.flatMap((word, at) => {
       const before = texts.slice(0, at);
       const expand = (atom: Atom, runBy: string | null): Replacement => {
-        const name = nameOf(atom)!;
+        const name = placeholderName(atom)!;
         const looksLikeOption = atom === word[0] && dashed.has(name) && !before.includes('--');
         // In an inner shell, use `${VAR?}`. The variable may be unset in a container or under sudo, which must fail rather than
         // pass an empty task.
@@ -114,7 +114,7 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
         const text = atom.quote === '' ? `"${variable}"` : atom.quote === '"' ? variable : `'"${variable}"'`;
         return { atom, text: atom.encode(text), runBy: isUntrusted(atom) ? runBy : null };
       };
-      const placeholders = word.filter((atom) => nameOf(atom) !== null);
+      const placeholders = word.filter((atom) => placeholderName(atom) !== null);
       // `sh -c {task}` and `eval {task}` deliberately run the task text as a command.
       const isWholeScript = word.length === 1 && !(before.includes('eval') && words.length > 2);
       if (!isWholeScript && isShellScript(before)) {
@@ -126,7 +126,7 @@ function rewrite(atoms: readonly Atom[], dashed: ReadonlySet<string>, isNested: 
         }));
         return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, dashed, true)];
       }
-      const runBy = programOf(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (interpreterOf(before) ?? stdinReader);
+      const runBy = findProgram(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (inlineCodeInterpreter(before) ?? stdinReader);
       return placeholders.map((atom) => expand(atom, runBy));
     });
   });
@@ -174,17 +174,17 @@ function literal(text: string, quote: Quote): string {
   return quote === '' ? singleQuoted(text) : singleQuoted(text).slice(1, -1);
 }
 
-const programOf = (words: readonly string[]): string | undefined => words.find((word) => !WRAPPER.test(word));
+const findProgram = (words: readonly string[]): string | undefined => words.find((word) => !WRAPPER.test(word));
 
 /** Whether the word after `before` is parsed by a shell. */
 function isShellScript(before: readonly string[]): boolean {
-  if (['eval', 'trap', 'watch'].includes(programOf(before) ?? '')) return true;
+  if (['eval', 'trap', 'watch'].includes(findProgram(before) ?? '')) return true;
   if (SCRIPT_FLAG.test(before.at(-1) ?? '') && before.some((word) => SHELL_STARTER.test(word))) return true;
   const options = optionsAfter(before, SHELL);
   return options !== null && options.some((word) => SCRIPT_FLAG.test(word));
 }
 
-function interpreterOf(before: readonly string[]): string | null {
+function inlineCodeInterpreter(before: readonly string[]): string | null {
   const last = before.at(-1) ?? '';
   const isCode = CODE_FLAG.test(last) || (last === '-r' && before.includes('php'));
   return isCode && optionsAfter(before.slice(0, -1), INTERPRETER) !== null
@@ -196,11 +196,11 @@ function interpreterOf(before: readonly string[]): string | null {
  * Returns the command's program if it is a shell or interpreter that reads its code from a pipe or a here-document, else null.
  */
 function programReadingCode({ words, isPiped }: Command): string | null {
-  const texts = words.map(textOf);
+  const texts = words.map(wordText);
   const redirect = texts.findIndex((word) => word.startsWith('<<'));
   if (redirect < 0 && !isPiped) return null;
   const own = redirect < 0 ? texts : texts.slice(0, redirect);
-  const program = programOf(own) ?? '';
+  const program = findProgram(own) ?? '';
   return optionsAfter(own, SHELL.test(program) ? SHELL : INTERPRETER) === null ? null : program;
 }
 

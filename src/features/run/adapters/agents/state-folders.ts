@@ -15,7 +15,7 @@ import { type Preset, PRESETS, type StateFolder } from './presets/preset-table.t
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-export interface State {
+export interface PreparedState {
   readonly writable: readonly string[];
   readonly preserved: readonly string[];
   /** The login files, which may not exist yet. */
@@ -28,19 +28,19 @@ const SCRIPT = /\.(?:(?:ba|z)?sh|fish|ps1|py|rb|pl|[cm]?[jt]s|toml|md)$|^(?:bin|
 const SETTINGS_BYTES_MAX = 256 * 1024;
 
 /** Resolves a state folder to an absolute path: its `$NAME` form if that variable is set, else its default. */
-export function pathOf({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
-  const variable = variableOf(paths, env);
+export function resolveStatePath({ paths }: Pick<StateFolder, 'paths'>, env: Env): string {
+  const variable = selectingVariable(paths, env);
   const path = variable === undefined ? paths.at(-1)! : paths[0]!.replace(`$${variable}`, () => env[variable]!);
   return resolve(path.replace(/^~(?=\/|$)/, () => env.HOME ?? homedir()));
 }
 
 /** Validates a path listed under `state:` in skein.yaml. Returns why it cannot be made writable, or null. */
-export function stateFault(path: string, env: Env): string | null {
+export function validateStatePath(path: string, env: Env): string | null {
   if (!/^~?\/|^~$/.test(path) || /\p{Cc}/u.test(path)) return `${JSON.stringify(path)} is neither absolute nor starts with ~/`;
   const real = (named: string): string => realPath(named) ?? named;
-  const holds = (inner: string): boolean => within(real(inner), real(pathOf({ paths: [path] }, env)));
-  if (holds(env.HOME ?? homedir())) return `${path} contains your home directory`;
-  return holds(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
+  const contains = (inner: string): boolean => within(real(inner), real(resolveStatePath({ paths: [path] }, env)));
+  if (contains(env.HOME ?? homedir())) return `${path} contains your home directory`;
+  return contains(cacheHome(env)) ? `${path} contains Skein's cache, which holds the results of checks` : null;
 }
 
 /**
@@ -48,12 +48,12 @@ export function stateFault(path: string, env: Env): string | null {
  * file or as the program's `~/.NAME` folder.
  */
 export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
-  const named = paths.filter((path) => stateFault(path, env) === null).map((path) => pathOf({ paths: [path] }, env));
+  const named = paths.filter((path) => validateStatePath(path, env) === null).map((path) => resolveStatePath({ paths: [path] }, env));
   return PRESETS.flatMap(({ name, state }) =>
     state.flatMap((folder) => {
-      const path = pathOf(folder, env);
+      const path = resolveStatePath(folder, env);
       const login = folder.login === undefined ? null : join(path, folder.login);
-      const isNamed = [path, login, pathOf({ paths: [`~/.${name}`] }, env)].some((each) => named.includes(each!));
+      const isNamed = [path, login, resolveStatePath({ paths: [`~/.${name}`] }, env)].some((each) => named.includes(each!));
       return login !== null && isNamed && existsSync(login) ? [path] : [];
     }),
   );
@@ -67,30 +67,30 @@ export async function prepareState(
   preset: Preset | undefined,
   env: Env,
   { agent, repository, sandbox }: Pick<work.AgentPayload, 'agent' | 'repository' | 'sandbox'>,
-): Promise<State> {
+): Promise<PreparedState> {
   const folders = await Promise.all(
     [...new Set([...(preset?.state ?? []), ...declaredFolders(agent.state ?? [], env)])].map(async (folder) => {
-      const path = pathOf(folder, env);
-      const variable = variableOf(folder.paths, env);
-      const holds = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
-      if (sandbox === 'full' && holds(env.HOME ?? homedir())) {
+      const path = resolveStatePath(folder, env);
+      const variable = selectingVariable(folder.paths, env);
+      const contains = (inner: string): boolean => join(inner, sep).startsWith(join(path, sep));
+      if (sandbox === 'full' && contains(env.HOME ?? homedir())) {
         const what = `${variable ?? path} names ${path}, which contains your home directory and would be writable for the agent`;
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
       const isAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
-      const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await usersScripts(path, folder))];
+      const names = isAllOrNothing ? folder.preserved : [...folder.preserved, ...(await findUserScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
         // Some programs keep worktrees in their state folder, so the repository itself may be inside it and need protection.
-        preserved: [...new Set([...names.map((name) => join(path, name)), ...(holds(repository) ? [repository] : [])])],
+        preserved: [...new Set([...names.map((name) => join(path, name)), ...(contains(repository) ? [repository] : [])])],
         logins: folder.login === undefined ? [] : [join(path, folder.login)],
-        env: variable === undefined ? [] : [[variable, pathOf({ paths: [env[variable]!] }, env)] as const],
+        env: variable === undefined ? [] : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
       };
     }),
   );
   const usesKeychain = process.platform === 'darwin' && preset?.usesKeychain === true;
-  const keychains = usesKeychain ? [pathOf({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path)) : [];
+  const keychains = usesKeychain ? [resolveStatePath({ paths: ['~/Library/Keychains'] }, env)].filter((path) => existsSync(path)) : [];
   return {
     writable: [...new Set([...folders.flatMap(({ writable }) => writable), ...keychains])],
     logins: folders.flatMap(({ logins }) => logins),
@@ -104,13 +104,13 @@ export async function prepareState(
  */
 function declaredFolders(paths: readonly string[], env: Env): StateFolder[] {
   return paths.flatMap((declared) => {
-    const path = pathOf({ paths: [declared] }, env);
-    const known = PRESETS.flatMap(({ state }) => state).filter((folder) => within(pathOf(folder, env), path));
+    const path = resolveStatePath({ paths: [declared] }, env);
+    const known = PRESETS.flatMap(({ state }) => state).filter((folder) => within(resolveStatePath(folder, env), path));
     return [{ paths: [path], isFile: entryAt(realPath(path) ?? path)?.isFile() === true, preserved: [] }, ...known];
   });
 }
 
-function variableOf(paths: readonly string[], env: Env): string | undefined {
+function selectingVariable(paths: readonly string[], env: Env): string | undefined {
   const name = /^\$(\w+)/.exec(paths[0]!)?.[1];
   return name !== undefined && (env[name] ?? '') !== '' ? name : undefined;
 }
@@ -119,7 +119,7 @@ function variableOf(paths: readonly string[], env: Env): string | undefined {
  * Lists the entries that the user added and a setting may run: scripts, executables, and anything that the settings files refer
  * to.
  */
-async function usersScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
+async function findUserScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
   const entries = await Promise.all(
     (await readdir(path)).map(async (name) => {
       const found = await stat(join(path, name)).catch(() => null);

@@ -8,11 +8,11 @@ import { homedir } from 'node:os';
 import { basename, join, relative } from 'node:path';
 import { credentialPaths } from '../environment/credentials.ts';
 import type { CacheLayer } from '../../../../runtime/embedded/exec.ts';
-import { holdsLogin } from '../../../../runtime/embedded/login-file.ts';
+import { containsLogin } from '../../../../runtime/embedded/login-file.ts';
 import { namesIn, realPath, removeAll, within } from '../../../../runtime/embedded/paths.ts';
 import { recordCopies, saveTokens } from '../../../../runtime/embedded/warden/login-copies.ts';
 import { layersOnDisk, viewStore } from '../../../../runtime/embedded/warden/sandbox.ts';
-import { attempt, entriesOf } from '../../../../runtime/embedded/warden/state-view.ts';
+import { collectErrors, readLoginEntries } from '../../../../runtime/embedded/warden/state-view.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -49,7 +49,7 @@ export function findUndeclaredLogins(argv: readonly string[], env: Env, writable
   const excluded = [...credentialPaths(env, null), ...writable.map((path) => realPath(path) ?? path)];
   const isAllowed = (path: string): boolean => !excluded.some((other) => within(path, other));
   return [...new Set(paths)]
-    .map((path) => ({ path, files: loginsIn(path, 1).flatMap((file) => (isAllowed(file) ? relative(path, file) : [])) }))
+    .map((path) => ({ path, files: findLoginFiles(path, 1).flatMap((file) => (isAllowed(file) ? relative(path, file) : [])) }))
     .filter(({ files }) => files.length > 0);
 }
 
@@ -67,7 +67,7 @@ export async function followLogins(folders: readonly LoginFolder[]): Promise<Log
   );
   recordCopies(store, copies);
   const known = copies.map(() => new Set<string>());
-  const save = (): string[] => copies.flatMap((copy, index) => attempt(() => saveTokens(copy, known[index]!)));
+  const save = (): string[] => copies.flatMap((copy, index) => collectErrors(() => saveTokens(copy, known[index]!)));
   save();
   const timer = setInterval(save, POLL_MS).unref();
   return {
@@ -75,18 +75,18 @@ export async function followLogins(folders: readonly LoginFolder[]): Promise<Log
     close() {
       clearInterval(timer);
       // If saving fails, keep the copies so that the next run can retry.
-      if (save().length === 0) attempt(() => removeAll(store));
+      if (save().length === 0) collectErrors(() => removeAll(store));
     },
   };
 }
 
-function loginsIn(folder: string, depth: number): string[] {
+function findLoginFiles(folder: string, depth: number): string[] {
   const found: string[] = [];
-  attempt(() => {
+  collectErrors(() => {
     for (const entry of readdirSync(folder, { withFileTypes: true })) {
       const path = join(folder, entry.name);
-      if (entry.isDirectory() && depth > 0 && namesIn(path).length <= ENTRIES_MAX) found.push(...loginsIn(path, depth - 1));
-      else if (entry.isFile() && entry.name.endsWith('.json') && holdsLogin(entriesOf(path))) found.push(path);
+      if (entry.isDirectory() && depth > 0 && namesIn(path).length <= ENTRIES_MAX) found.push(...findLoginFiles(path, depth - 1));
+      else if (entry.isFile() && entry.name.endsWith('.json') && containsLogin(readLoginEntries(path))) found.push(path);
     }
   });
   return found;

@@ -3,21 +3,21 @@
  * token usage.
  */
 import { object, parse, sum, text } from './json-fields.ts';
-import { fail, type JournalReader, say, type State } from './usage-state.ts';
+import { recordError, type JournalReader, recordMessage, type MutableUsage } from './usage-state.ts';
 
-export function copilot(state: State): (line: string) => void {
-  let answer = ''; // the provider's error message, which `session.error` omits
+export function copilotUsageParser(state: MutableUsage): (line: string) => void {
+  let providerMessage = ''; // the provider's error message, which `session.error` omits
   return (line) => {
     const event = parse(line);
     const data = object(event?.data);
-    if (event?.type === 'model.call_failure') answer = text(data?.errorMessage) ?? '';
+    if (event?.type === 'model.call_failure') providerMessage = text(data?.errorMessage) ?? '';
     if (event?.type === 'assistant.message') {
-      say(state, data?.content);
-      [state.error, answer] = [null, ''];
+      recordMessage(state, data?.content);
+      [state.error, providerMessage] = [null, ''];
     }
     if (event?.type === 'session.error') {
       const kind = data?.errorType === 'authentication' ? 'login' : data?.errorType === 'quota' ? 'quota' : null;
-      fail(state, `${text(data?.message) ?? ''} ${answer}`, { status: sum(data?.statusCode), kind });
+      recordError(state, `${text(data?.message) ?? ''} ${providerMessage}`, { status: sum(data?.statusCode), kind });
     }
     if (event?.type !== 'result') return;
     state.session = text(event.sessionId) ?? state.session;

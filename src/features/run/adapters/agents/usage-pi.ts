@@ -1,8 +1,8 @@
 /** Parses the output of the pi coding agent (`pi --mode json`) for its usage, session id and errors. */
 import { micros, object, parse, sum, text } from './json-fields.ts';
-import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
+import { recordError, leadingStatus, recordMessageParts, type MutableUsage } from './usage-state.ts';
 
-export function pi(state: State): (line: string) => void {
+export function piUsageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
     const event = parse(line);
     if (event?.type === 'session') state.session = text(event.id);
@@ -12,10 +12,10 @@ export function pi(state: State): (line: string) => void {
     const cost = object(usage?.cost)?.total;
     if (cost !== undefined && cost !== 0) state.cost = sum(state.cost, micros(cost)); // 0 means that the model's price is unknown
     if (message?.role !== 'assistant') return;
-    sayParts(state, message.content);
+    recordMessageParts(state, message.content);
     state.saidDone = message.stopReason === 'stop';
     state.error = null;
     const error = text(message.errorMessage) ?? 'the request failed';
-    if (message.stopReason === 'error') fail(state, error, { status: leadingStatus(error) });
+    if (message.stopReason === 'error') recordError(state, error, { status: leadingStatus(error) });
   };
 }

@@ -1,12 +1,12 @@
 /** Parses the output of Qwen Code (`qwen --output-format stream-json`) for its usage, session id and errors. */
 import { object, parse, sum, text } from './json-fields.ts';
-import { fail, leadingStatus, sayParts, type State } from './usage-state.ts';
+import { recordError, leadingStatus, recordMessageParts, type MutableUsage } from './usage-state.ts';
 
 /**
  * Qwen Code prints events in Claude Code's format, but without costs. Its input tokens include cached tokens. Its final total
  * includes earlier attempts, so tokens are summed per message instead.
  */
-export function qwen(state: State): (line: string) => void {
+export function qwenUsageParser(state: MutableUsage): (line: string) => void {
   return (line) => {
     const event = parse(line);
     if (event === null) return;
@@ -20,12 +20,12 @@ export function qwen(state: State): (line: string) => void {
       text(event.parent_tool_use_id) === null &&
       !JSON.stringify(message.content ?? '').includes('"[API Error: ')
     )
-      sayParts(state, message.content);
+      recordMessageParts(state, message.content);
     if (event.type !== 'result') return;
     state.saidDone = event.is_error !== true;
     const error = text(object(event.error)?.message) ?? text(event.subtype) ?? '';
-    if (error.startsWith('No auth type is selected')) fail(state, error, { kind: 'login' });
+    if (error.startsWith('No auth type is selected')) recordError(state, error, { kind: 'login' });
     else if (!state.saidDone)
-      fail(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
+      recordError(state, error, error.includes('API Error') ? { status: leadingStatus(error) } : { isOwn: true });
   };
 }

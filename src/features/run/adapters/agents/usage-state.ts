@@ -27,21 +27,21 @@ export interface JournalReader {
   tokens(): number;
 }
 
-export type State = { -readonly [K in keyof Usage]: Usage[K] };
+export type MutableUsage = { -readonly [K in keyof Usage]: Usage[K] };
 
-export const SAID_MAX = 4096;
+export const MESSAGE_CHARS_MAX = 4096;
 
-export function say(state: State, value: unknown): void {
-  if (typeof value === 'string' && value.trim() !== '') state.said = value.trim().slice(-SAID_MAX);
+export function recordMessage(state: MutableUsage, value: unknown): void {
+  if (typeof value === 'string' && value.trim() !== '') state.said = value.trim().slice(-MESSAGE_CHARS_MAX);
 }
 
-export function sayParts(state: State, content: unknown): void {
-  if (Array.isArray(content)) for (const part of content) say(state, object(part)?.text);
+export function recordMessageParts(state: MutableUsage, content: unknown): void {
+  if (Array.isArray(content)) for (const part of content) recordMessage(state, object(part)?.text);
 }
 
-export function fail(state: State, message: unknown, details: Omit<AgentError, 'message'> = {}): void {
+export function recordError(state: MutableUsage, message: unknown, details: Omit<AgentError, 'message'> = {}): void {
   if (typeof message === 'string' && message.trim() !== '')
-    state.error = { message: message.trim().slice(0, SAID_MAX), ...details };
+    state.error = { message: message.trim().slice(0, MESSAGE_CHARS_MAX), ...details };
 }
 
 /** Extracts the HTTP status from messages such as "401 {...}" and "[API Error: 401 {...}]". */

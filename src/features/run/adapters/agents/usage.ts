@@ -8,10 +8,10 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { retryAfterMs } from '../../../../runtime/embedded/retry-after.ts';
 import { estimateClaudeCost, type Prices } from './claude-prices.ts';
 import { type Fields, micros, object, parse, sum, text } from './json-fields.ts';
-import { copilot, copilotJournal } from './usage-copilot.ts';
-import { pi } from './usage-pi.ts';
-import { qwen } from './usage-qwen.ts';
-import { fail, type JournalReader, SAID_MAX, say, type State, type Usage } from './usage-state.ts';
+import { copilotUsageParser, copilotJournal } from './usage-copilot.ts';
+import { piUsageParser } from './usage-pi.ts';
+import { qwenUsageParser } from './usage-qwen.ts';
+import { recordError, type JournalReader, MESSAGE_CHARS_MAX, recordMessage, type MutableUsage, type Usage } from './usage-state.ts';
 
 export type { JournalReader, Usage };
 
@@ -34,7 +34,7 @@ export function usageReader(
   kind: work.AgentSpec['usage'],
   { session, prices = [] }: { readonly session?: string | undefined; readonly prices?: Prices | undefined } = {},
 ): UsageReader {
-  const state: State = {
+  const state: MutableUsage = {
     cost: null,
     estimate: null,
     tokens: null,
@@ -43,13 +43,13 @@ export function usageReader(
     said: '',
     error: null,
   };
-  const fold = FOLDS[kind](state, prices);
+  const parseLine = LINE_PARSERS[kind](state, prices);
   return {
-    feed: (line) => fold(stripVTControlCharacters(line)),
+    feed: (line) => parseLine(stripVTControlCharacters(line)),
     usage: () => ({ ...state }),
     trajectory: (line) => {
       const plain = stripVTControlCharacters(line);
-      return kind === 'none' || kind === 'aider-text' ? plain : step(parse(plain));
+      return kind === 'none' || kind === 'aider-text' ? plain : describeAction(parse(plain));
     },
   };
 }
@@ -64,18 +64,18 @@ export function journalReader(kind: work.AgentSpec['usage'], since: string): (()
   return kind === 'gemini-json' ? () => geminiJournal(since) : null;
 }
 
-const FOLDS: Record<work.AgentSpec['usage'], (state: State, prices: Prices) => (line: string) => void> = {
+const LINE_PARSERS: Record<work.AgentSpec['usage'], (state: MutableUsage, prices: Prices) => (line: string) => void> = {
   none: () => () => {},
   'claude-stream-json': claude,
   'codex-jsonl': codex,
   'gemini-json': gemini,
   'aider-text': aider,
-  'skein-jsonl': ownLines,
+  'skein-jsonl': skeinLines,
   'opencode-jsonl': opencode,
-  'acp-jsonl': ownLines,
-  'copilot-jsonl': copilot,
-  'qwen-stream-json': qwen,
-  'pi-jsonl': pi,
+  'acp-jsonl': skeinLines,
+  'copilot-jsonl': copilotUsageParser,
+  'qwen-stream-json': qwenUsageParser,
+  'pi-jsonl': piUsageParser,
 };
 
 const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new Map([
@@ -86,37 +86,37 @@ const CLAUDE_REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new 
   ['overloaded', 'rate-limit'],
 ]);
 
-function claude(state: State, prices: Prices): (line: string) => void {
+function claude(state: MutableUsage, prices: Prices): (line: string) => void {
   const models: Fields[] = []; // per-model usage since the previous result event
-  const answers = new Map<string, { tokens: number; cost: number; chars: number }>();
+  const responses = new Map<string, { tokens: number; cost: number; chars: number }>();
   let [tokens, estimate] = [0, 0];
   /** A message is repeated once per content block, with the same usage. */
   const count = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
-    const id = text(message.id) ?? String(answers.size);
-    const before = answers.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
+    const id = text(message.id) ?? String(responses.size);
+    const before = responses.get(id) ?? { tokens: 0, cost: 0, chars: 0 };
     const chars = content.map(object).reduce((all, part) => all + writtenChars(part), before.chars);
     const cost = estimateClaudeCost(text(message.model) ?? '', usage, chars / CHARS_PER_TOKEN, prices);
-    const answer = { tokens: claudeTokens(usage) ?? 0, cost, chars };
-    answers.set(id, answer);
-    state.tokens = sum((tokens += answer.tokens - before.tokens));
-    state.estimate = sum((estimate += answer.cost - before.cost));
+    const response = { tokens: claudeTokens(usage) ?? 0, cost, chars };
+    responses.set(id, response);
+    state.tokens = sum((tokens += response.tokens - before.tokens));
+    state.estimate = sum((estimate += response.cost - before.cost));
   };
   const finish = (event: Fields): void => {
     for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
       if (model !== null) models.push(model);
     // Prefer the per-result figures. The others cover the whole session, which may include earlier attempts.
-    const isOwn = models.length > 0 || object(event.model_usage_since_last_result) !== null;
-    const cost = isOwn ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
+    const isPerResult = models.length > 0 || object(event.model_usage_since_last_result) !== null;
+    const cost = isPerResult ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
     state.cost = micros(cost) ?? state.cost;
-    state.tokens = (isOwn ? sum(...models.flatMap(modelTokens)) : claudeTokens(object(event.usage))) ?? state.tokens;
+    state.tokens = (isPerResult ? sum(...models.flatMap(modelTokens)) : claudeTokens(object(event.usage))) ?? state.tokens;
     state.saidDone = event.subtype === 'success' && event.is_error !== true;
     const status = sum(event.api_error_status);
     if (event.is_error !== true) {
       state.error = null;
-      say(state, event.result);
+      recordMessage(state, event.result);
     } else if (state.error !== null || status !== null) {
-      fail(state, event.result ?? state.error?.message, { status, kind: state.error?.kind ?? null });
-    } else fail(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), { isOwn: true });
+      recordError(state, event.result ?? state.error?.message, { status, kind: state.error?.kind ?? null });
+    } else recordError(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), { isOwn: true });
   };
   return (line) => {
     const event = parse(line);
@@ -130,8 +130,8 @@ function claude(state: State, prices: Prices): (line: string) => void {
     if (usage !== null && claudeTokens(usage) !== null) count(message, usage, content);
     if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message
     state.error = null;
-    if (text(event.error) === null) for (const part of content) say(state, object(part)?.text);
-    else fail(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
+    if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
+    else recordError(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
   };
 }
 
@@ -149,7 +149,7 @@ function modelTokens(model: Fields): unknown[] {
   return [model.inputTokens, model.cacheCreationInputTokens, model.cacheReadInputTokens, model.outputTokens];
 }
 
-function codex(state: State): (line: string) => void {
+function codex(state: MutableUsage): (line: string) => void {
   return (line) => {
     const event = parse(line);
     if (event === null) return;
@@ -163,10 +163,10 @@ function codex(state: State): (line: string) => void {
     }
     if (event.type === 'turn.failed' || event.type === 'error') {
       state.saidDone = false;
-      fail(state, event.message ?? object(event.error)?.message);
+      recordError(state, event.message ?? object(event.error)?.message);
     }
     const item = object(event.item);
-    if (event.type === 'item.completed' && item?.type === 'agent_message') say(state, item.text);
+    if (event.type === 'item.completed' && item?.type === 'agent_message') recordMessage(state, item.text);
   };
 }
 
@@ -206,28 +206,28 @@ function geminiJournal(since: string): JournalReader {
   };
 }
 
-function gemini(state: State): (line: string) => void {
+function gemini(state: MutableUsage): (line: string) => void {
   let document = '';
-  let talking = '';
-  const whole = (result: Fields): void => {
+  let streamedText = '';
+  const applyResult = (result: Fields): void => {
     state.session = text(result.session_id) ?? state.session;
     const stats = object(result.stats);
     const models = object(stats?.models);
     const counts = models === null ? [] : Object.values(models).map((model) => object(object(model)?.tokens)?.total);
     state.tokens = sum(stats?.total_tokens) ?? (counts.length === 0 ? null : sum(...counts)) ?? state.tokens;
-    say(state, result.response);
+    recordMessage(state, result.response);
     if (result.status === 'success') state.error = null;
-    else fail(state, object(result.error)?.message);
+    else recordError(state, object(result.error)?.message);
   };
   return (line) => {
     const event = document === '' ? parse(line) : null;
     if (event !== null && typeof event.type === 'string') {
       if (event.type === 'message' && event.role === 'assistant' && typeof event.content === 'string') {
-        talking = event.delta === true ? `${talking}${event.content}`.slice(-SAID_MAX) : event.content;
-        say(state, talking);
-      } else talking = '';
-      if (event.type === 'error' && event.severity === 'error') fail(state, event.message, { isOwn: true });
-      if (event.type === 'init' || event.type === 'result') whole(event);
+        streamedText = event.delta === true ? `${streamedText}${event.content}`.slice(-MESSAGE_CHARS_MAX) : event.content;
+        recordMessage(state, streamedText);
+      } else streamedText = '';
+      if (event.type === 'error' && event.severity === 'error') recordError(state, event.message, { isOwn: true });
+      if (event.type === 'init' || event.type === 'result') applyResult(event);
       if (event.type === 'result') state.saidDone = event.status === 'success';
       return;
     }
@@ -239,18 +239,18 @@ function gemini(state: State): (line: string) => void {
     const result = parse(document);
     if (result === null) return;
     document = '';
-    whole(result);
+    applyResult(result);
     state.saidDone = result.error === undefined && typeof result.response === 'string';
   };
 }
 
-function opencode(state: State): (line: string) => void {
+function opencode(state: MutableUsage): (line: string) => void {
   return (line) => {
     const event = parse(line);
     if (event === null) return;
     state.session = text(event.sessionID) ?? state.session;
     const part = object(event.part);
-    if (event.type === 'text') say(state, part?.text);
+    if (event.type === 'text') recordMessage(state, part?.text);
     if (event.type === 'step_finish') {
       const tokens = object(part?.tokens);
       const cache = object(tokens?.cache);
@@ -268,7 +268,7 @@ function opencode(state: State): (line: string) => void {
         text(value) ?? undefined,
       ]);
       state.saidDone = false;
-      fail(state, data?.message ?? name, {
+      recordError(state, data?.message ?? name, {
         status: sum(data?.statusCode),
         kind: name === 'ProviderAuthError' ? 'login' : null,
         retryAfterMs: sum(retryAfterMs(Object.fromEntries(headers) as Record<string, string | undefined>)),
@@ -289,27 +289,27 @@ const AIDER_STATUS: ReadonlyMap<string, number> = new Map([
  * aider prints plain text and exits with 0 after a provider error. A model's response could imitate an error line, but it is
  * followed by a token count, which clears the error.
  */
-function aider(state: State): (line: string) => void {
+function aider(state: MutableUsage): (line: string) => void {
   return (line) => {
     const tokens = /^Tokens: (.*?) received/.exec(line);
     if (tokens !== null) {
       // "Tokens: 12k sent, 3.1k cache write, 2k cache hit, 850 received." Cache counts are part of what was sent.
       const sent = /([\d.,]+[kM]?) sent/.exec(line);
       const received = /([\d.,]+[kM]?) received/.exec(line);
-      const used = sum(rounded(sent?.[1]), rounded(received?.[1]));
+      const used = sum(parseAbbreviatedCount(sent?.[1]), parseAbbreviatedCount(received?.[1]));
       if (used !== null) state.tokens = (state.tokens ?? 0) + used;
       state.saidDone = true;
       state.error = null;
     }
     const raised = /^litellm\.(\w+Error): /.exec(line)?.[1];
-    if (raised !== undefined) return fail(state, line, { status: AIDER_STATUS.get(raised) ?? null });
-    if (line.startsWith('No LLM model was specified and no API keys')) return fail(state, line, { kind: 'login' });
+    if (raised !== undefined) return recordError(state, line, { status: AIDER_STATUS.get(raised) ?? null });
+    if (line.startsWith('No LLM model was specified and no API keys')) return recordError(state, line, { kind: 'login' });
     if (state.error !== null && !line.startsWith('Retrying in'))
       // aider wraps the error at 80 columns
-      state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, SAID_MAX) };
+      state.error = { ...state.error, message: `${state.error.message} ${line}`.slice(0, MESSAGE_CHARS_MAX) };
     const cost = /Cost: \$[\d.]+ message, \$([\d.]+) session/.exec(line);
     if (cost !== null) state.cost = micros(Number(cost[1])) ?? state.cost;
-    else if (tokens === null && state.error === null) say(state, line);
+    else if (tokens === null && state.error === null) recordMessage(state, line);
   };
 }
 
@@ -317,7 +317,7 @@ function aider(state: State): (line: string) => void {
  * Parses the output of Skein's model agent and ACP client. They print running totals, which are null if a response had no usage
  * report.
  */
-function ownLines(state: State): (line: string) => void {
+function skeinLines(state: MutableUsage): (line: string) => void {
   return (line) => {
     const event = parse(line);
     if (event?.type === 'usage') {
@@ -326,18 +326,18 @@ function ownLines(state: State): (line: string) => void {
       if (event.cachedTokens !== undefined) state.cachedTokens = sum(event.cachedTokens) ?? 0;
     }
     if (event?.type === 'session') state.session = text(event.session) ?? state.session;
-    if (event?.type === 'text') say(state, event.text);
+    if (event?.type === 'text') recordMessage(state, event.text);
     if (event?.type === 'end') {
       state.saidDone = event.ok === true;
       const kind = (['login', 'quota', 'rate-limit'] as const).find((each) => each === object(event.provider)?.kind) ?? null;
       const details = { kind, status: sum(event.status), retryAfterMs: sum(event.retryAfterMs), isOwn: event.isOwn === true };
-      if (!state.saidDone) fail(state, event.why, details);
+      if (!state.saidDone) recordError(state, event.why, details);
     }
   };
 }
 
 /** Describes the tool call or command in an event, with its arguments. Returns null for other events. */
-function step(event: Fields | null): string | null {
+function describeAction(event: Fields | null): string | null {
   if (event === null) return null;
   const item = object(event.item);
   if (event.type === 'item.completed' && item?.type === 'command_execution')
@@ -358,7 +358,7 @@ function step(event: Fields | null): string | null {
 }
 
 /** Parses an abbreviated count such as "3.1k" or "1,200". */
-function rounded(count: string | undefined): number | null {
+function parseAbbreviatedCount(count: string | undefined): number | null {
   if (count === undefined) return null;
   const scale = count.endsWith('k') ? 1000 : count.endsWith('M') ? 1_000_000 : 1;
   const number = Number(count.replaceAll(',', '').replace(/[kM]$/, ''));

@@ -36,7 +36,7 @@ export interface WarmCaches {
   readonly afterwards: (() => Promise<void>)[];
 }
 
-type Started = ExecOptions & { readonly sandbox: Sandbox };
+type SandboxedExecOptions = ExecOptions & { readonly sandbox: Sandbox };
 
 /**
  * Marks the programs that `io` starts as running the user's own commit, so their build output seeds the caches of later checks
@@ -50,15 +50,15 @@ export function seedingCaches(io: ActivityIo): ActivityIo {
   };
 }
 
-export async function warmCaches(context: CacheContext, options: Started): Promise<WarmCaches> {
+export async function warmCaches(context: CacheContext, options: SandboxedExecOptions): Promise<WarmCaches> {
   const warm: WarmCaches = { env: {}, layers: [], caches: [], afterwards: [] };
   const temp = options.env.TMPDIR;
   if (temp === undefined || context.manifests.size === 0) return warm;
   // An earlier program may have replaced the directory with a link, and copies into it are made outside the sandbox.
   if (!options.sandbox.writable.some((directory) => within(realPath(temp) ?? '', realPath(directory) ?? directory))) return warm;
-  if (options.sandbox.mode === 'full' && (await hasLayers())) downloads(context, options, temp, warm);
-  if (context.manifests.has('go.mod')) await goCache(context, options, temp, warm);
-  if (context.manifests.has('Cargo.toml')) await cargoTarget(context, options, temp, warm);
+  if (options.sandbox.mode === 'full' && (await hasLayers())) layerDownloadCaches(context, options, temp, warm);
+  if (context.manifests.has('go.mod')) await warmGoCache(context, options, temp, warm);
+  if (context.manifests.has('Cargo.toml')) await warmCargoTarget(context, options, temp, warm);
   return warm;
 }
 
@@ -68,7 +68,7 @@ function userCacheHome(env: Env): string {
 }
 
 /** Overlays the user's download caches. Their entries are verified by content, so an overlay is sufficient isolation. */
-function downloads({ manifests, env, repository }: CacheContext, options: Started, temp: string, warm: WarmCaches): void {
+function layerDownloadCaches({ manifests, env, repository }: CacheContext, options: SandboxedExecOptions, temp: string, warm: WarmCaches): void {
   const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
   const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
   const goPath = env.GOPATH?.split(delimiter)[0] || join(home, 'go');
@@ -84,11 +84,11 @@ function downloads({ manifests, env, repository }: CacheContext, options: Starte
     [['build.gradle', 'build.gradle.kts'], 'GRADLE_USER_HOME', join(home, '.gradle')],
     [['pom.xml'], null, join(home, '.m2')],
   ]; // prettier-ignore
-  for (const [files, variable, usual] of known) {
+  for (const [files, variable, defaultPath] of known) {
     if (!files.some((file) => manifests.has(file))) continue;
     const given = variable === null ? undefined : options.env[variable];
     const isDefault = given === undefined || within(given, join(temp, 'cache'));
-    const path = isDefault ? (env[variable ?? ''] ?? usual) : given;
+    const path = isDefault ? (env[variable ?? ''] ?? defaultPath) : given;
     if (!isAbsolute(path) || entryAt(realPath(path) ?? path)?.isDirectory() !== true) continue;
     warm.layers.push(path);
     // `go env -w` may have moved GOMODCACHE, so do not override it.
@@ -121,16 +121,16 @@ const GO_ENTRY = /^[0-9a-f]{64}-[ad]$/;
 const GO_SEED_AGE_MS_MAX = 5 * 24 * 3_600_000; // matches how long Go keeps an unused entry
 
 /** Sets up the Go build cache. Go names entries by the hash of their inputs, so caches can be merged freely. */
-async function goCache(
+async function warmGoCache(
   { store, env }: CacheContext,
-  { sandbox, env: given }: Started,
+  { sandbox, env: given }: SandboxedExecOptions,
   temp: string,
   warm: WarmCaches,
 ): Promise<void> {
   const own = given.GOCACHE ?? '';
   const isPassed = !within(own, temp);
   if (!isAbsolute(own) || (isPassed && sandbox.mode !== 'full')) return;
-  const seed = goSeed(store);
+  const seed = openGoSeed(store);
   if (sandbox.mode !== 'full') {
     warm.env.GOCACHE = seed; // these modes do not isolate programs anyway, and the user's cache must not be written to
     return;
@@ -138,9 +138,9 @@ async function goCache(
   const seeds = sandbox.seedsCaches === true;
   if (await layersOnDisk(store)) {
     if (isPassed) mkdirSync(own, { recursive: true });
-    const users = isPassed ? own : userGoCache(env);
+    const userCache = isPassed ? own : userGoCache(env);
     const scratch = mkdtempSync(join(store, 'scratch', `${process.pid}-`));
-    const cache = existsSync(users) ? { path: users, seed, scratch } : { path: seed, scratch };
+    const cache = existsSync(userCache) ? { path: userCache, seed, scratch } : { path: seed, scratch };
     warm.env.GOCACHE = cache.path;
     warm.caches.push(cache);
     warm.afterwards.push(async () => {
@@ -153,7 +153,7 @@ async function goCache(
   const copy = join(temp, 'go-build');
   warm.env.GOCACHE = copy;
   if (seeds) warm.afterwards.push(() => addToGoSeed(copy, seed));
-  if (!claim(copy)) return;
+  if (!tryCreateDirectory(copy)) return;
   for (const source of isPassed && existsSync(own) ? [seed, own] : [seed])
     // A failed copy only means a colder cache.
     await cp(source, copy, { recursive: true, force: false, mode: constants.COPYFILE_FICLONE }).catch(() => undefined);
@@ -169,7 +169,7 @@ function userGoCache(env: Env): string {
 
 const opened = new Set<string>();
 
-function goSeed(store: string): string {
+function openGoSeed(store: string): string {
   const seed = join(store, 'go-build');
   if (opened.has(seed) && existsSync(seed)) return seed;
   opened.add(seed);
@@ -201,7 +201,7 @@ async function addToGoSeed(from: string, seed: string): Promise<void> {
 // ---- Cargo --------------------------------------------------------------------------------------------------------------
 
 /** Gives each checkout its own target directory, prefilled with compiled third-party crates. */
-async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started, temp: string, warm: WarmCaches): Promise<void> {
+async function warmCargoTarget(context: CacheContext, { sandbox, env, cwd }: SandboxedExecOptions, temp: string, warm: WarmCaches): Promise<void> {
   const top = sandbox.writable.find((directory) => within(cwd, directory));
   const root = top === undefined ? null : cargoRoot(cwd, top);
   const target = env.CARGO_TARGET_DIR ?? join(temp, 'target');
@@ -210,16 +210,16 @@ async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started
   const seeds = join(context.store, 'cargo-seeds', createHash('sha256').update(relative(top, root)).digest('hex').slice(0, 16));
   if (sandbox.seedsCaches === true)
     warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
-  if (!claim(target)) return;
+  if (!tryCreateDirectory(target)) return;
   // Libraries often have no committed lock file. The whole seed is copied then, since it contains only third-party crates.
   const inRepository = join(context.repository, relative(top, root));
   const locked = await thirdPartyCrates(root);
   const seed = newestSeed(seeds);
   try {
     if (seed !== null) return await copyCrates(seed, target, locked.size > 0 ? locked : null);
-    const users = context.env.CARGO_TARGET_DIR ?? join(inRepository, 'target');
-    const theirs = [...(await thirdPartyCrates(inRepository))].filter((name) => locked.size === 0 || locked.has(name));
-    await copyCrates(users, target, new Set(theirs));
+    const userCache = context.env.CARGO_TARGET_DIR ?? join(inRepository, 'target');
+    const userCrates = [...(await thirdPartyCrates(inRepository))].filter((name) => locked.size === 0 || locked.has(name));
+    await copyCrates(userCache, target, new Set(userCrates));
   } catch {
     // The user's build or a newer seed changed the source during the copy, so start cold.
     await rm(target, { recursive: true, force: true });
@@ -230,7 +230,7 @@ async function cargoTarget(context: CacheContext, { sandbox, env, cwd }: Started
  * Creates the directory and returns true for the first program in a checkout. Later programs may have modified it, so nothing is
  * copied into it again.
  */
-function claim(directory: string): boolean {
+function tryCreateDirectory(directory: string): boolean {
   try {
     mkdirSync(directory);
     return true;

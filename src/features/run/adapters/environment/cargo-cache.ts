@@ -46,10 +46,10 @@ export async function vendorsCrates(root: string, top: string): Promise<boolean>
 /** Copies the build units of `crates`, or of all crates if null, into `to`. `to` must contain no other units. */
 export async function copyCrates(from: string, to: string, crates: ReadonlySet<string> | null): Promise<void> {
   for (const [profile, units] of unitsIn(from, crates)) {
-    const hashes = new Set(units.map(hashOf));
+    const hashes = new Set(units.map(unitHash));
     // Copy the fingerprint last, because Cargo ignores a unit that has none.
     for (const part of ['deps', 'build', '.fingerprint'])
-      for (const name of namesIn(join(from, profile, part)).filter((each) => hashes.has(hashOf(each))))
+      for (const name of namesIn(join(from, profile, part)).filter((each) => hashes.has(unitHash(each))))
         await cp(join(from, profile, part, name), join(to, profile, part, name), {
           recursive: true,
           preserveTimestamps: true,
@@ -115,4 +115,4 @@ function fingerprintsIn(target: string, crates: ReadonlySet<string> | null): str
     .map((path) => `${path} ${readFileSync(join(target, path), 'utf8')}`);
 }
 
-const hashOf = (name: string): string => /-([0-9a-f]{16})(?:\.|$)/.exec(name)?.[1] ?? name;
+const unitHash = (name: string): string => /-([0-9a-f]{16})(?:\.|$)/.exec(name)?.[1] ?? name;

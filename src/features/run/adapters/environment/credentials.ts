@@ -24,7 +24,7 @@ const IN_CONFIG = words(
 /** Relative to XDG_DATA_HOME. */
 const IN_DATA = words('keyrings kwalletd opencode amp');
 /** Environment variables that relocate one of the paths above. */
-const MOVED_BY = words(
+const LOCATION_VARIABLES = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
   'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
 );
@@ -38,36 +38,36 @@ const REGISTRIES_IN_HOME = words(
 );
 const REGISTRIES_IN_CONFIG = words('pnpm/rc pnpm/auth.ini pip/pip.conf uv/uv.toml pypoetry/auth.toml composer/auth.json');
 /** Matches credentials in a URL: `user:password@`, or a user name long enough to be a token. */
-const IN_URL = String.raw`://(?:[^/\s:@]*:[^/\s@]+|[^/\s:@]{20,})@`;
-const HOLDS_SECRET = new RegExp(
-  String.raw`token|passw|secret|_auth\b|authident|api_?key|<master>|^\s*key\s*=|^BUNDLE_\w+__\w+: .+:|${IN_URL}`,
+const URL_CREDENTIALS = String.raw`://(?:[^/\s:@]*:[^/\s@]+|[^/\s:@]{20,})@`;
+const SECRET_PATTERN = new RegExp(
+  String.raw`token|passw|secret|_auth\b|authident|api_?key|<master>|^\s*key\s*=|^BUNDLE_\w+__\w+: .+:|${URL_CREDENTIALS}`,
   'im',
 );
-const GIT_HOLDS_SECRET = new RegExp(String.raw`^\s*(?:extraheader|\w*token|\w*pass(?:word)?)\s*=|${IN_URL}`, 'im');
+const GIT_SECRET_PATTERN = new RegExp(String.raw`^\s*(?:extraheader|\w*token|\w*pass(?:word)?)\s*=|${URL_CREDENTIALS}`, 'im');
 const SETTINGS_BYTES_MAX = 1024 * 1024; // a larger file is hidden without being read
 
 /** Lists the user's existing credential files and directories, including those in the repository's git directory. */
 export function credentialPaths(env: Env, gitDirectory: string | null): string[] {
-  const paths = homes(env).flatMap((home) => [
+  const paths = homeDirectories(env).flatMap((home) => [
     ...IN_HOME.map((name) => join(home, name)),
     // The user's private keys for signing halts and policies.
     ...namesIn(home).flatMap((name) =>
-      name.endsWith('.pem') && holds(join(home, name), /PRIVATE KEY/) ? [join(home, name)] : [],
+      name.endsWith('.pem') && fileMatches(join(home, name), /PRIVATE KEY/) ? [join(home, name)] : [],
     ),
-    ...bases(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => IN_CONFIG.map((name) => join(base, name))),
-    ...bases(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) => IN_DATA.map((name) => join(base, name))),
+    ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => IN_CONFIG.map((name) => join(base, name))),
+    ...baseDirectories(env.XDG_DATA_HOME, join(home, '.local', 'share')).flatMap((base) => IN_DATA.map((name) => join(base, name))),
   ]);
-  paths.push(...MOVED_BY.flatMap((name) => (env[name] ?? '').split(delimiter)).filter((path) => isAbsolute(path)));
+  paths.push(...LOCATION_VARIABLES.flatMap((name) => (env[name] ?? '').split(delimiter)).filter((path) => isAbsolute(path)));
   paths.push(
     ...tokenFiles(env, gitDirectory ?? '').flatMap(({ file, directory }) => [file, ...(directory === null ? [] : [directory])]),
   );
-  paths.push(...registryConfiguration(env).filter((path) => path.endsWith('credentials') || holds(path, HOLDS_SECRET)));
-  const settings = homes(env).flatMap((home) => [join(home, '.gitconfig'), join(home, '.config', 'git', 'config')]);
+  paths.push(...registryConfiguration(env).filter((path) => path.endsWith('credentials') || fileMatches(path, SECRET_PATTERN)));
+  const settings = homeDirectories(env).flatMap((home) => [join(home, '.gitconfig'), join(home, '.config', 'git', 'config')]);
   if (gitDirectory !== null) {
     paths.push(join(gitDirectory, 'git-crypt'));
     settings.push(join(gitDirectory, 'config'));
   }
-  paths.push(...settings.filter((path) => holds(path, GIT_HOLDS_SECRET)));
+  paths.push(...settings.filter((path) => fileMatches(path, GIT_SECRET_PATTERN)));
   return [...new Set(paths.flatMap((path) => realPath(path) ?? []))];
 }
 
@@ -77,7 +77,7 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
  * `repository` or system files.
  */
 export function tokenFiles(env: Env, repository: string): { readonly file: string; readonly directory: string | null }[] {
-  const needed = [...homes(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map((path) => `${realPath(path) ?? path}/`);
+  const needed = [...homeDirectories(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map((path) => `${realPath(path) ?? path}/`);
   return TOKEN_FILES.flatMap((name) => env[name] || []).map((path) => {
     const directory = realPath(dirname(resolve(path))) ?? '/';
     const isShared = needed.some((one) => one.startsWith(join(directory, '/')));
@@ -89,10 +89,10 @@ export function tokenFiles(env: Env, repository: string): { readonly file: strin
  * Lists the user's package manager settings and logins, which a dependency installation needs in its sandbox's `readable` list.
  */
 export function registryConfiguration(env: Env): string[] {
-  const paths = homes(env).flatMap((home) => [
+  const paths = homeDirectories(env).flatMap((home) => [
     ...[...REGISTRIES_IN_HOME, '.netrc'].map((name) => join(home, name)),
-    ...bases(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => REGISTRIES_IN_CONFIG.map((name) => join(base, name))),
-    ...bases(env.CARGO_HOME, join(home, '.cargo')).flatMap((base) => [join(base, 'credentials.toml'), join(base, 'credentials')]),
+    ...baseDirectories(env.XDG_CONFIG_HOME, join(home, '.config')).flatMap((base) => REGISTRIES_IN_CONFIG.map((name) => join(base, name))),
+    ...baseDirectories(env.CARGO_HOME, join(home, '.cargo')).flatMap((base) => [join(base, 'credentials.toml'), join(base, 'credentials')]),
   ]);
   return [...new Set([...paths, env.NPM_CONFIG_USERCONFIG ?? env.npm_config_userconfig ?? ''])].filter(
     (path) => entryAt(path) !== null,
@@ -103,16 +103,16 @@ export function registryConfiguration(env: Env): string[] {
 export function withoutSecrets(text: string): string {
   return text
     .split('\n')
-    .filter((line) => !HOLDS_SECRET.test(line))
+    .filter((line) => !SECRET_PATTERN.test(line))
     .join('\n');
 }
 
-function bases(moved: string | undefined, usual: string): string[] {
-  return moved !== undefined && isAbsolute(moved) && moved !== usual ? [moved, usual] : [usual];
+function baseDirectories(override: string | undefined, fallback: string): string[] {
+  return override !== undefined && isAbsolute(override) && override !== fallback ? [override, fallback] : [fallback];
 }
 
 /** Returns HOME, plus the account's home directory if that differs, because ssh reads the latter. */
-function homes(env: Env): string[] {
+function homeDirectories(env: Env): string[] {
   const home = env.HOME ?? homedir();
   try {
     return [...new Set([home, userInfo().homedir])];
@@ -121,7 +121,7 @@ function homes(env: Env): string[] {
   }
 }
 
-function holds(path: string, pattern: RegExp): boolean {
+function fileMatches(path: string, pattern: RegExp): boolean {
   const entry = entryAt(realPath(path) ?? path);
   if (entry?.isFile() !== true) return false;
   try {

@@ -30,7 +30,7 @@ import { entryAt } from '../../../../runtime/embedded/paths.ts';
 import { projectFiles } from './install/files.ts';
 import { type PrivateCopies, TOOL_CACHES } from './private-copies.ts';
 
-export interface Provided {
+export interface LinkedModules {
   /** The directories, relative to the repository root, that received a `node_modules`. */
   readonly directories: readonly string[];
   readonly links: number;
@@ -46,7 +46,7 @@ const STORES = new Set(['.pnpm', '.bun', '.store']);
  * Shared ESLint configs must be copied too. Their patterns are relative to their real location, so through a link every file
  * would be ignored.
  */
-const PLACED = /(?:^|[/+])eslint-config(?:-|@|$)/;
+const LOCATION_SENSITIVE = /(?:^|[/+])eslint-config(?:-|@|$)/;
 /** A generous limit: a package that depends on a sibling is nearly always a plugin of a few kilobytes. */
 const COPY_BYTES_MAX = 32 * 1024 * 1024;
 /** Files in `.bin` up to this size are treated as pnpm or bun launcher scripts, whose absolute paths must be rewritten. */
@@ -62,22 +62,22 @@ const LAUNCHER_BYTES_MAX = 64 * 1024;
  * `packages` lists the directories to handle, by default all with a package.json. With `copies`, the links point to the clone's
  * private copies instead of `source`.
  */
-export async function provide(
+export async function linkNodeModules(
   clone: string,
   source: string,
   links: string | null = null,
   packages?: readonly string[],
   copies?: PrivateCopies,
-): Promise<Provided> {
+): Promise<LinkedModules> {
   // Links to private copies are never shared between clones.
-  const made = process.platform === 'linux' && copies === undefined ? links : null;
-  const job = new Job(realpathSync.native(clone), realpathSync.native(source), made, copies);
+  const linkCache = process.platform === 'linux' && copies === undefined ? links : null;
+  const linker = new NodeModulesLinker(realpathSync.native(clone), realpathSync.native(source), linkCache, copies);
   if (links !== null) mkdirSync(links, { recursive: true });
-  const wanted = (packages ?? packageDirectories(await projectFiles(job.clone))).toSorted();
+  const wanted = (packages ?? packageDirectories(await projectFiles(linker.clone))).toSorted();
   // The trailing slash follows a symbolic link and matches only a directory.
-  const directories = wanted.filter((directory) => entryAt(join(job.source, directory, 'node_modules/')) !== null);
-  for (const directory of directories) await job.directory(directory);
-  return { directories, links: job.links, copied: job.copied.toSorted(), notes: job.notes };
+  const directories = wanted.filter((directory) => entryAt(join(linker.source, directory, 'node_modules/')) !== null);
+  for (const directory of directories) await linker.linkDirectory(directory);
+  return { directories, links: linker.links, copied: linker.copied.toSorted(), notes: linker.notes };
 }
 
 /** Returns the root ('') and every directory in `files` that contains a package.json. */
@@ -85,20 +85,20 @@ export function packageDirectories(files: readonly string[]): string[] {
   return ['', ...files.flatMap((path) => /^(.*)\/package\.json$/.exec(path)?.[1] ?? [])];
 }
 
-class Job {
+class NodeModulesLinker {
   readonly clone: string;
   readonly source: string;
   links = 0;
   readonly copied: string[] = [];
   readonly notes: string[] = [];
   /** The cache of symbolic links, named by the hash of their target. If null, every link is created from scratch. */
-  readonly #made: string | null;
+  readonly #linkCache: string | null;
   /**
    * Names of the siblings, and (in the next field) of the packages that depend on one. The root is processed first, so nested
    * directories see its entries.
    */
   readonly #siblings = new Set<string>();
-  readonly #near = new Set<string>();
+  readonly #siblingDependents = new Set<string>();
   readonly #copies: PrivateCopies | undefined;
   /**
    * The source `node_modules` being processed, and the directory that links to its packages point into (itself, or a private
@@ -106,91 +106,91 @@ class Job {
    */
   #modules = { from: '', to: '' };
 
-  constructor(clone: string, source: string, made: string | null, copies?: PrivateCopies) {
+  constructor(clone: string, source: string, linkCache: string | null, copies?: PrivateCopies) {
     this.#copies = copies;
     this.clone = clone;
-    this.#made = made;
+    this.#linkCache = linkCache;
     this.source = source;
   }
 
-  async directory(directory: string): Promise<void> {
+  async linkDirectory(directory: string): Promise<void> {
     const from = join(this.source, directory, 'node_modules');
     const to = join(this.clone, directory, 'node_modules');
     await rm(to, { recursive: true, force: true });
     await mkdir(to, { recursive: true });
     this.#modules = { from, to: (await this.#copies?.directory(from, this.source)) ?? from };
     const entries = await list(from);
-    const needing = await this.needing(from, entries);
-    await Promise.all(entries.map((entry) => this.entry(from, to, entry, needing)));
+    const toCopy = await this.packagesToCopy(from, entries);
+    await Promise.all(entries.map((entry) => this.linkEntry(from, to, entry, toCopy)));
   }
 
-  async entry(from: string, to: string, entry: Dirent, needing: ReadonlySet<string>): Promise<void> {
-    const here = join(from, entry.name);
-    const there = join(to, entry.name);
-    if (TOOL_CACHES.has(entry.name)) await mkdir(there);
-    else if (entry.isSymbolicLink()) await this.link(here, there);
-    else if (entry.name === '.bin') await this.bins(here, there);
-    else if (STORES.has(entry.name) && entry.isDirectory()) await this.store(here, there);
-    else if (entry.isFile()) await copyFile(here, there);
+  async linkEntry(from: string, to: string, entry: Dirent, toCopy: ReadonlySet<string>): Promise<void> {
+    const sourcePath = join(from, entry.name);
+    const destination = join(to, entry.name);
+    if (TOOL_CACHES.has(entry.name)) await mkdir(destination);
+    else if (entry.isSymbolicLink()) await this.recreateLink(sourcePath, destination);
+    else if (entry.name === '.bin') await this.linkBinaries(sourcePath, destination);
+    else if (STORES.has(entry.name) && entry.isDirectory()) await this.linkStore(sourcePath, destination);
+    else if (entry.isFile()) await copyFile(sourcePath, destination);
     else if (entry.isDirectory() && entry.name.startsWith('@')) {
-      await mkdir(there);
-      for (const scoped of await list(here))
-        await this.package(join(here, scoped.name), join(there, scoped.name), scoped, needing);
-    } else await this.package(here, there, entry, needing);
+      await mkdir(destination);
+      for (const scoped of await list(sourcePath))
+        await this.linkPackage(join(sourcePath, scoped.name), join(destination, scoped.name), scoped, toCopy);
+    } else await this.linkPackage(sourcePath, destination, entry, toCopy);
   }
 
-  async package(here: string, there: string, entry: Dirent, needing: ReadonlySet<string>): Promise<void> {
-    if (entry.isSymbolicLink()) return this.link(here, there);
-    if (needing.has(here)) return this.copy(here, there, needing);
-    return this.installed(here, there);
+  async linkPackage(sourcePath: string, destination: string, entry: Dirent, toCopy: ReadonlySet<string>): Promise<void> {
+    if (entry.isSymbolicLink()) return this.recreateLink(sourcePath, destination);
+    if (toCopy.has(sourcePath)) return this.copy(sourcePath, destination, toCopy);
+    return this.linkInstalled(sourcePath, destination);
   }
 
   /** Creates a link at `destination` to an entry of the source `node_modules`, or to its private copy. */
-  installed(here: string, there: string): Promise<void> {
-    return this.point(this.#modules.to + here.slice(this.#modules.from.length), there);
+  linkInstalled(sourcePath: string, destination: string): Promise<void> {
+    return this.createSymlink(this.#modules.to + sourcePath.slice(this.#modules.from.length), destination);
   }
 
   /** Recreates a symbolic link. A target inside the repository is redirected into the clone, and any other target is kept. */
-  async link(here: string, there: string): Promise<void> {
-    const target = await readlink(here);
-    const goal = resolve(dirname(here), target);
-    if (within(goal, this.source)) {
-      const inClone = join(this.clone, relative(this.source, goal));
+  async recreateLink(sourcePath: string, destination: string): Promise<void> {
+    const target = await readlink(sourcePath);
+    const resolvedTarget = resolve(dirname(sourcePath), target);
+    if (within(resolvedTarget, this.source)) {
+      const inClone = join(this.clone, relative(this.source, resolvedTarget));
       // Both store links (`node_modules/x -> .pnpm/...`) and sibling links point to the same relative path in the clone.
-      await this.point(inClone, there, relative(dirname(there), inClone));
+      await this.createSymlink(inClone, destination, relative(dirname(destination), inClone));
       return;
     }
-    const real = await realpath(here).catch(() => goal);
+    const real = await realpath(sourcePath).catch(() => resolvedTarget);
     if (within(real, this.source) && !real.slice(this.source.length).split(sep).includes('node_modules')) {
       const inClone = join(this.clone, relative(this.source, real));
-      await this.point(inClone, there, relative(dirname(there), inClone));
+      await this.createSymlink(inClone, destination, relative(dirname(destination), inClone));
       return;
     }
-    this.notes.push(`${relative(this.source, here)} links to ${real}, outside the repository: it is used as it is there`);
-    await (this.#copies === undefined ? this.point(real, there) : this.installed(here, there));
+    this.notes.push(`${relative(this.source, sourcePath)} links to ${real}, outside the repository: it is used as it is there`);
+    await (this.#copies === undefined ? this.createSymlink(real, destination) : this.linkInstalled(sourcePath, destination));
   }
 
-  async point(target: string, there: string, text: string = target): Promise<void> {
+  async createSymlink(target: string, destination: string, text: string = target): Promise<void> {
     this.links += 1;
-    const made = this.#made === null ? null : join(this.#made, createHash('sha256').update(text).digest('hex').slice(0, 32));
-    if (made === null) return symlink(text, there);
+    const linkCache = this.#linkCache === null ? null : join(this.#linkCache, createHash('sha256').update(text).digest('hex').slice(0, 32));
+    if (linkCache === null) return symlink(text, destination);
     try {
-      await link(made, there); // on Linux this hard-links the symbolic link itself, not its target
+      await link(linkCache, destination); // on Linux this hard-links the symbolic link itself, not its target
     } catch {
       // The link is not cached yet, has reached the limit of 65,000 hard links, or is on another disk.
-      await symlink(text, there);
-      await link(there, made).catch(() => undefined);
+      await symlink(text, destination);
+      await link(destination, linkCache).catch(() => undefined);
     }
   }
 
-  async bins(here: string, there: string): Promise<void> {
-    await mkdir(there);
+  async linkBinaries(sourcePath: string, destination: string): Promise<void> {
+    await mkdir(destination);
     await Promise.all(
-      (await list(here)).map(async (entry) => {
-        const from = join(here, entry.name);
-        const to = join(there, entry.name);
-        if (entry.isSymbolicLink()) return this.link(from, to);
-        if (!entry.isFile()) return this.installed(from, to);
+      (await list(sourcePath)).map(async (entry) => {
+        const from = join(sourcePath, entry.name);
+        const to = join(destination, entry.name);
+        if (entry.isSymbolicLink()) return this.recreateLink(from, to);
+        if (!entry.isFile()) return this.linkInstalled(from, to);
         const { size: bytes, mode } = await lstat(from);
         if (bytes > LAUNCHER_BYTES_MAX) return copyFile(from, to);
         const text = await readFile(from, 'utf8');
@@ -203,50 +203,50 @@ class Job {
    * Recreates a store such as `.pnpm`. It has one directory per package version, which contains `node_modules/<package>` and
    * links to that package's dependencies.
    */
-  async store(here: string, there: string): Promise<void> {
-    await mkdir(there);
-    const entries = (await list(here)).filter((entry) => entry.name !== 'node_modules');
-    const near = await this.storeNeeding(here, entries);
+  async linkStore(sourcePath: string, destination: string): Promise<void> {
+    await mkdir(destination);
+    const entries = (await list(sourcePath)).filter((entry) => entry.name !== 'node_modules');
+    const dependents = await this.storeEntriesToCopy(sourcePath, entries);
     await Promise.all(
       entries.map(async (entry) => {
-        const from = join(here, entry.name);
-        const to = join(there, entry.name);
-        if (!entry.isDirectory()) return entry.isSymbolicLink() ? this.link(from, to) : copyFile(from, to);
-        if (!near.has(entry.name)) return this.installed(from, to);
+        const from = join(sourcePath, entry.name);
+        const to = join(destination, entry.name);
+        if (!entry.isDirectory()) return entry.isSymbolicLink() ? this.recreateLink(from, to) : copyFile(from, to);
+        if (!dependents.has(entry.name)) return this.linkInstalled(from, to);
         await mkdir(join(to, 'node_modules'), { recursive: true });
-        return this.members(join(from, 'node_modules'), join(to, 'node_modules'));
+        return this.linkStoreMembers(join(from, 'node_modules'), join(to, 'node_modules'));
       }),
     );
-    if ((await stat(join(here, 'node_modules')).catch(() => null)) !== null) {
-      await mkdir(join(there, 'node_modules'));
-      await this.members(join(here, 'node_modules'), join(there, 'node_modules'));
+    if ((await stat(join(sourcePath, 'node_modules')).catch(() => null)) !== null) {
+      await mkdir(join(destination, 'node_modules'));
+      await this.linkStoreMembers(join(sourcePath, 'node_modules'), join(destination, 'node_modules'));
     }
   }
 
   /** Recreates a `node_modules` inside a store: links are recreated and real packages are copied. */
-  async members(from: string, to: string): Promise<void> {
+  async linkStoreMembers(from: string, to: string): Promise<void> {
     for (const entry of await list(from)) {
-      const here = join(from, entry.name);
-      const there = join(to, entry.name);
-      if (entry.isSymbolicLink()) await this.link(here, there);
-      else if (entry.name === '.bin') await this.bins(here, there);
+      const sourcePath = join(from, entry.name);
+      const destination = join(to, entry.name);
+      if (entry.isSymbolicLink()) await this.recreateLink(sourcePath, destination);
+      else if (entry.name === '.bin') await this.linkBinaries(sourcePath, destination);
       else if (entry.name.startsWith('@')) {
-        await mkdir(there, { recursive: true });
-        await this.members(here, there);
-      } else await this.copy(here, there, new Set());
+        await mkdir(destination, { recursive: true });
+        await this.linkStoreMembers(sourcePath, destination);
+      } else await this.copy(sourcePath, destination, new Set());
     }
   }
 
   /**
    * Returns the store entries that must be copied: ESLint configs, and entries whose links lead to a sibling, directly or not.
    */
-  async storeNeeding(store: string, entries: readonly Dirent[]): Promise<Set<string>> {
+  async storeEntriesToCopy(store: string, entries: readonly Dirent[]): Promise<Set<string>> {
     const needs = new Map<string, Set<string>>();
-    const near = new Set<string>();
+    const dependents = new Set<string>();
     await Promise.all(
       entries.map(async (entry) => {
         if (!entry.isDirectory()) return;
-        if (PLACED.test(entry.name)) near.add(entry.name);
+        if (LOCATION_SENSITIVE.test(entry.name)) dependents.add(entry.name);
         const own = new Set<string>();
         needs.set(entry.name, own);
         const top = join(store, entry.name, 'node_modules');
@@ -258,22 +258,22 @@ class Job {
           for (const name of names) {
             const target = await readlink(join(top, name)).catch(() => null);
             if (target === null) continue;
-            const goal = resolve(dirname(join(top, name)), target);
-            if (within(goal, store)) own.add(relative(store, goal).split(sep)[0]!);
-            else if (within(goal, this.source)) near.add(entry.name);
+            const resolvedTarget = resolve(dirname(join(top, name)), target);
+            if (within(resolvedTarget, store)) own.add(relative(store, resolvedTarget).split(sep)[0]!);
+            else if (within(resolvedTarget, this.source)) dependents.add(entry.name);
           }
         }
       }),
     );
-    closure(needs, near);
-    return near;
+    addTransitiveDependents(needs, dependents);
+    return dependents;
   }
 
   /**
    * Returns the packages of a flat `node_modules` that must be copied: ESLint configs, and direct or indirect dependents of a
    * sibling.
    */
-  async needing(from: string, entries: readonly Dirent[]): Promise<Set<string>> {
+  async packagesToCopy(from: string, entries: readonly Dirent[]): Promise<Set<string>> {
     const siblings = this.#siblings;
     const packages: [name: string, path: string][] = [];
     for (const entry of entries) {
@@ -291,62 +291,62 @@ class Job {
         }
       }
     }
-    const placed = packages.flatMap(([name, path]) => (PLACED.test(name) ? [path] : []));
-    if (siblings.size === 0) return new Set(placed);
+    const locationSensitive = packages.flatMap(([name, path]) => (LOCATION_SENSITIVE.test(name) ? [path] : []));
+    if (siblings.size === 0) return new Set(locationSensitive);
     const needs = new Map<string, Set<string>>();
-    const near = new Set<string>();
-    const declared = await hiddenLock(from);
+    const dependents = new Set<string>();
+    const declared = await readHiddenLockFile(from);
     await Promise.all(
       packages.map(async ([name, path]) => {
-        const names = declared?.get(name) ?? (await declaredBy(path));
+        const names = declared?.get(name) ?? (await readDependencyNames(path));
         needs.set(name, new Set(names));
-        if (names.some((needed) => siblings.has(needed) || this.#near.has(needed))) near.add(name);
+        if (names.some((needed) => siblings.has(needed) || this.#siblingDependents.has(needed))) dependents.add(name);
       }),
     );
-    closure(needs, near);
-    for (const name of near) this.#near.add(name);
-    return new Set([...placed, ...[...near].map((name) => join(from, name))]);
+    addTransitiveDependents(needs, dependents);
+    for (const name of dependents) this.#siblingDependents.add(name);
+    return new Set([...locationSensitive, ...[...dependents].map((name) => join(from, name))]);
   }
 
-  async copy(here: string, there: string, needing: ReadonlySet<string>): Promise<void> {
-    const bytes = await bytesBelow(here, COPY_BYTES_MAX);
-    const name = relative(this.source, here);
+  async copy(sourcePath: string, destination: string, toCopy: ReadonlySet<string>): Promise<void> {
+    const bytes = await directorySize(sourcePath, COPY_BYTES_MAX);
+    const name = relative(this.source, sourcePath);
     if (bytes > COPY_BYTES_MAX) {
       this.notes.push(
         `${name} needs a package of this repository and is too big to copy: it sees the user's version of that package`,
       );
-      await this.installed(here, there);
+      await this.linkInstalled(sourcePath, destination);
       return;
     }
-    await cp(here, there, {
+    await cp(sourcePath, destination, {
       recursive: true,
       verbatimSymlinks: true,
-      filter: (path) => path === here || !path.startsWith(join(here, 'node_modules')),
+      filter: (path) => path === sourcePath || !path.startsWith(join(sourcePath, 'node_modules')),
     });
     this.copied.push(name);
-    const nested = join(here, 'node_modules');
+    const nested = join(sourcePath, 'node_modules');
     const own = await list(nested);
     if (own.length === 0) return;
-    await mkdir(join(there, 'node_modules'));
-    for (const entry of own) await this.entry(nested, join(there, 'node_modules'), entry, needing);
+    await mkdir(join(destination, 'node_modules'));
+    for (const entry of own) await this.linkEntry(nested, join(destination, 'node_modules'), entry, toCopy);
   }
 }
 
 /** Adds to `dependents` every package that depends, directly or not, on one of its members. */
-function closure(needs: ReadonlyMap<string, ReadonlySet<string>>, near: Set<string>): void {
+function addTransitiveDependents(needs: ReadonlyMap<string, ReadonlySet<string>>, dependents: Set<string>): void {
   const users = new Map<string, string[]>();
   for (const [name, own] of needs) for (const needed of own) users.set(needed, [...(users.get(needed) ?? []), name]);
-  const open = [...near];
+  const open = [...dependents];
   for (let name = open.pop(); name !== undefined; name = open.pop())
     for (const user of users.get(name) ?? []) {
-      if (near.has(user)) continue;
-      near.add(user);
+      if (dependents.has(user)) continue;
+      dependents.add(user);
       open.push(user);
     }
 }
 
 /** Reads the dependencies of all installed packages from npm's hidden lock file, which takes one read instead of hundreds. */
-async function hiddenLock(nodeModules: string): Promise<Map<string, string[]> | null> {
+async function readHiddenLockFile(nodeModules: string): Promise<Map<string, string[]> | null> {
   try {
     const lock = JSON.parse(await readFile(join(nodeModules, '.package-lock.json'), 'utf8')) as {
       packages?: Record<string, Record<string, unknown>>;
@@ -362,7 +362,7 @@ async function hiddenLock(nodeModules: string): Promise<Map<string, string[]> | 
   }
 }
 
-async function declaredBy(directory: string): Promise<string[]> {
+async function readDependencyNames(directory: string): Promise<string[]> {
   try {
     return dependencyNames(JSON.parse(await readFile(join(directory, 'package.json'), 'utf8')) as Record<string, unknown>);
   } catch {
@@ -375,7 +375,7 @@ function dependencyNames(manifest: Readonly<Record<string, unknown>>): string[] 
 }
 
 /** Returns the total size of the files in a directory. Stops counting above `max`. */
-async function bytesBelow(directory: string, max: number): Promise<number> {
+async function directorySize(directory: string, max: number): Promise<number> {
   let bytes = 0;
   const open = [directory];
   for (let next = open.pop(); next !== undefined && bytes <= max; next = open.pop())
@@ -398,7 +398,7 @@ async function list(directory: string): Promise<Dirent[]> {
  * Lists the directories outside the repository that links in its root `node_modules` point to, such as a linked package, a store
  * or a parent's `node_modules`. A sandboxed program needs access to them. Each path is truncated after its last `node_modules`.
  */
-export async function linkedOutside(repository: string): Promise<string[]> {
+export async function externalLinkTargets(repository: string): Promise<string[]> {
   const top = await realpath(repository);
   const outside = new Set<string>();
   const visit = async (directory: string): Promise<void> => {

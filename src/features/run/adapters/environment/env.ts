@@ -56,19 +56,19 @@ export function isSecretName(name: string): boolean {
 /**
  * Variables that can inject code into child processes or leak the state of a parent tool. Never passed, even through `passEnv`.
  */
-const NEVER =
+const BLOCKED =
   /^(?:npm_|NODE_OPTIONS$|NODE_PATH$|NODE_TEST_CONTEXT$|NODE_CHANNEL_|VITEST|JEST_WORKER_ID$|INIT_CWD$|GIT_|LD_PRELOAD$|DYLD_INSERT_LIBRARIES$|BASH_ENV$|ENV$|PYTHONSTARTUP$)/i;
 
 export function childEnv(options: ChildEnv): Record<string, string> {
   const { from, temp } = options;
   const env: Record<string, string> = {};
   for (const [name, value] of Object.entries(from)) {
-    if (value === undefined || NEVER.test(name)) continue;
+    if (value === undefined || BLOCKED.test(name)) continue;
     if ((ALLOWED.has(name) || TOOLCHAIN.includes(name) || name.startsWith('LC_')) && !isSecretName(name)) env[name] = value;
   }
   for (const name of options.passEnv ?? []) {
     const value = from[name];
-    if (value !== undefined && !NEVER.test(name)) env[name] = value;
+    if (value !== undefined && !BLOCKED.test(name)) env[name] = value;
   }
   env.HOME ??= homedir();
   env.LANG ??= 'C.UTF-8';
@@ -90,7 +90,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
     PYTHONDONTWRITEBYTECODE: '1', // the user's installed packages are read in place and must not be modified
     GOCACHE: env.GOCACHE ?? join(cache, 'go-build'), // build-caches.ts replaces this default with a warm cache
     GIT_TERMINAL_PROMPT: '0',
-    ...installedBelowCache(from),
+    ...cachedToolLocations(from),
     ...options.extra,
   });
   return env;
@@ -100,7 +100,7 @@ export function childEnv(options: ChildEnv): Record<string, string> {
  * Points tools at their existing installations in the user's cache directory, which redirecting XDG_CACHE_HOME would otherwise
  * hide.
  */
-function installedBelowCache(from: Readonly<Record<string, string | undefined>>): Record<string, string> {
+function cachedToolLocations(from: Readonly<Record<string, string | undefined>>): Record<string, string> {
   const cache = from.XDG_CACHE_HOME ?? join(from.HOME ?? homedir(), '.cache');
   const places: Record<string, string> = {};
   for (const [name, directory] of [

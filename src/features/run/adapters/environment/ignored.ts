@@ -22,7 +22,7 @@ const SECRET =
 /** Enough for the user to recognise what is missing. */
 const FILES_MAX = 50;
 
-export async function missingIgnored(
+export async function listMissingIgnoredFiles(
   top: string,
   exec: Exec,
   env: Readonly<Record<string, string>>,
@@ -44,7 +44,7 @@ export async function missingIgnored(
 }
 
 /** Formats the hint shown when checks fail only in the clone. */
-export function aboutMissing(ignored: readonly IgnoredFile[]): string {
+export function formatMissingFilesHint(ignored: readonly IgnoredFile[]): string {
   if (ignored.length === 0) return '';
   const shown = ignored.slice(0, 8).map((file) => file.path);
   const more = ignored.length > shown.length ? ` and ${ignored.length - shown.length} more` : '';

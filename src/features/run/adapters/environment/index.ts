@@ -2,10 +2,10 @@
  * Entry point for preparing the environment of agents and checks: environment variables, installed dependencies and git-ignored
  * files.
  */
-export { aboutMissing, type IgnoredFile, missingIgnored } from './ignored.ts';
+export { formatMissingFilesHint, type IgnoredFile, listMissingIgnoredFiles } from './ignored.ts';
 export { type ChildEnv, childEnv, freePort, isSecretName, toolchainSettings, userPath } from './env.ts';
 export { dependencyStamp, type LanguageEnv, languageEnv } from './languages.ts';
-export { linkedOutside, provide, type Provided } from './dependencies.ts';
+export { externalLinkTargets, linkNodeModules, type LinkedModules } from './dependencies.ts';
 export {
   type DependencyProblem,
   type DependencyRequest,

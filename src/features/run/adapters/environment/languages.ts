@@ -39,14 +39,14 @@ export async function languageEnv(
 ): Promise<LanguageEnv> {
   const bins: string[] = [];
   const extra: Record<string, string> = {};
-  for (const level of levels(directory)) bins.push(join(clone, level, 'node_modules', '.bin'));
+  for (const level of directoryAndAncestors(directory)) bins.push(join(clone, level, 'node_modules', '.bin'));
   const venv = await virtualEnv(source, directory);
   if (venv !== null) {
     bins.push(join(venv, 'bin'));
     extra.VIRTUAL_ENV = venv;
   }
-  const own = await ownPython(clone, source, directory, env);
-  const paths = new Set([...own.paths.map((path) => join(clone, path)), ...(await usersPythonPath(clone, source, env))]);
+  const own = await repositoryPythonPaths(clone, source, directory, env);
+  const paths = new Set([...own.paths.map((path) => join(clone, path)), ...(await redirectedPythonPath(clone, source, env))]);
   if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
   // rustup would try to download the components that rust-toolchain.toml lists, although the tests may need none of them.
   if (existsSync(join(clone, directory, 'Cargo.toml')))
@@ -65,13 +65,13 @@ export async function languageEnv(
 }
 
 /** Lists a directory and its ancestors: `a/b` gives `a/b`, `a` and ''. */
-function levels(directory: string): string[] {
+function directoryAndAncestors(directory: string): string[] {
   const steps = directory === '' ? [] : directory.split('/');
   return [...steps.map((_, index) => steps.slice(0, steps.length - index).join('/')), ''];
 }
 
 async function virtualEnv(source: string, directory: string): Promise<string | null> {
-  for (const level of levels(directory))
+  for (const level of directoryAndAncestors(directory))
     for (const name of ['.venv', 'venv']) {
       const path = join(source, level, name);
       if (existsSync(join(path, 'pyvenv.cfg'))) return path;
@@ -84,7 +84,7 @@ async function virtualEnv(source: string, directory: string): Promise<string | n
  * installed packages, so tests import the clone's code rather than an editable install of the user's tree or a release of the
  * same package.
  */
-async function ownPython(
+async function repositoryPythonPaths(
   clone: string,
   source: string,
   directory: string,
@@ -92,7 +92,7 @@ async function ownPython(
 ): Promise<{ readonly paths: readonly string[]; readonly editableSites: readonly string[] }> {
   const venv = await virtualEnv(source, directory);
   const tops: string[] = [];
-  for (const level of levels(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
+  for (const level of directoryAndAncestors(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
   // Not a Python project.
   if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
   const [top = ''] = tops;
@@ -127,7 +127,7 @@ function hasPythonTests(clone: string): boolean {
 }
 
 /** Returns the user's PYTHONPATH, with paths in their working tree redirected to the clone. */
-async function usersPythonPath(clone: string, source: string, env: Env): Promise<string[]> {
+async function redirectedPythonPath(clone: string, source: string, env: Env): Promise<string[]> {
   const paths: string[] = [];
   for (const entry of (env.PYTHONPATH ?? '').split(delimiter).filter((each) => each !== '')) {
     const path = await realpath(resolve(source, entry)).catch(() => null);
@@ -149,7 +149,7 @@ async function packagesIn(directory: string): Promise<readonly string[]> {
   );
 }
 
-const asked = new Map<string, Promise<readonly string[]>>();
+const sitePackagesByPath = new Map<string, Promise<readonly string[]>>();
 
 /** Returns the site-packages directories of a virtual environment, or of the Python on the user's PATH. */
 async function sitePackages(venv: string | null, env: Env): Promise<readonly string[]> {
@@ -159,12 +159,12 @@ async function sitePackages(venv: string | null, env: Env): Promise<readonly str
   }
   const path = env.PATH ?? '';
   const known =
-    asked.get(path) ??
+    sitePackagesByPath.get(path) ??
     promisify(execFile)('python3', ['-I', '-c', SITES], { env, timeout: PYTHON_MS }).then(
       ({ stdout }) => stdout.trim().split('\n'),
       () => [], // Python is missing, which the checks will report
     );
-  asked.set(path, known);
+  sitePackagesByPath.set(path, known);
   return known;
 }
 

@@ -17,7 +17,7 @@ export interface MirrorRules {
    * Returns the target for `to`, the copy of the symbolic link `from` that points to `target`. Returns null to copy the linked
    * file instead.
    */
-  link(from: string, to: string, goal: string): string | null;
+  link(from: string, to: string, target: string): string | null;
   /** Whether to omit an entry. `path` is relative to the root. */
   skips(path: string): boolean;
   /**
@@ -43,27 +43,27 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
 
   const visit = async (directory: string): Promise<void> => {
     const [source, copy] = [join(from, directory), join(to, directory)];
-    const entries = (readable(() => fs.readdirSync(source, { withFileTypes: true })) ?? []).filter(
+    const entries = (tryRead(() => fs.readdirSync(source, { withFileTypes: true })) ?? []).filter(
       ({ name }) => !rules.skips(join(directory, name)),
     );
-    const extra = new Set(await openDirectory(copy));
+    const extra = new Set(await ensureUsableDirectory(copy));
     const files: string[] = [];
     for (const entry of entries) {
-      const [here, there] = [`${source}/${entry.name}`, `${copy}/${entry.name}`];
+      const [sourcePath, destination] = [`${source}/${entry.name}`, `${copy}/${entry.name}`];
       if (entry.isDirectory()) await visit(join(directory, entry.name));
       else if (entry.isFile()) files.push(entry.name);
       else if (!entry.isSymbolicLink()) continue;
       else {
-        const text = rules.link(here, there, resolve(dirname(here), fs.readlinkSync(here)));
+        const text = rules.link(sourcePath, destination, resolve(dirname(sourcePath), fs.readlinkSync(sourcePath)));
         if (text === null) files.push(entry.name);
-        else await placeLink(text, there);
+        else await placeLink(text, destination);
       }
       extra.delete(entry.name);
     }
     for (const name of extra) await removeTree(join(copy, name));
 
     const adapt = rules.launchers(directory);
-    const originals = files.map((name) => readable(() => fs.statSync(`${source}/${name}`)));
+    const originals = files.map((name) => tryRead(() => fs.statSync(`${source}/${name}`)));
     const signature = (): string => {
       const copies = files.map((name) => fs.lstatSync(`${copy}/${name}`, { throwIfNoEntry: false }));
       const versions = [...originals, ...copies].map((each) => `${each?.ino}:${each?.ctimeMs}:${each?.size}`);
@@ -94,7 +94,7 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
 }
 
 /** Ensures that `path` is a real directory that its owner can access, and returns its entries. */
-export async function openDirectory(path: string): Promise<string[]> {
+export async function ensureUsableDirectory(path: string): Promise<string[]> {
   const found = fs.lstatSync(path, { throwIfNoEntry: false });
   if (found?.isDirectory() === true) {
     if ((found.mode & 0o700) !== 0o700) fs.chmodSync(path, 0o755);
@@ -128,12 +128,12 @@ async function copyFile(
     else fs.copyFileSync(from, to, mode);
     fs.utimesSync(to, original.atimeMs / 1000, original.mtimeMs / 1000); // Python bytecode and many caches depend on the mtime
   } catch (error) {
-    if (readable(() => (fs.accessSync(from, fs.constants.R_OK), true)) === true) throw error;
+    if (tryRead(() => (fs.accessSync(from, fs.constants.R_OK), true)) === true) throw error;
   }
 }
 
 /** Returns undefined if the path is missing or unreadable. The user could not have used such a file in the original either. */
-function readable<T>(read: () => T): T | undefined {
+function tryRead<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

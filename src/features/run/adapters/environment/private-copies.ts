@@ -20,7 +20,7 @@ import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { entryAt, namesIn, realPath, within } from '../../../../runtime/embedded/paths.ts';
 import { removeTree } from '../repository/remove-tree.ts';
 import { hasLayers } from '../../../../runtime/embedded/warden/sandbox.ts';
-import { mirror, type MirrorRules, openDirectory, type Signatures } from './mirror.ts';
+import { mirror, type MirrorRules, ensureUsableDirectory, type Signatures } from './mirror.ts';
 
 /** Directories in `node_modules` that tools write to. They are not copied, so each checkout starts with empty ones. */
 export const TOOL_CACHES: ReadonlySet<string> = new Set('.cache .vite .vite-temp .vitest .tmp .parcel-cache .turbo'.split(' '));
@@ -73,12 +73,12 @@ export class PrivateCopies {
   #state: Record<string, Signatures> | null = null;
   /** Copies that are in use and must not be synchronized again. */
   readonly #ready = new Set<string>();
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
 
   constructor(checkout: Checkout, isResumed: boolean) {
     this.#checkout = checkout;
     mkdirSync(checkout.prepared, { recursive: true });
-    this.#set = join(realpathSync.native(checkout.prepared), 'copies', nameOf(checkout.clone));
+    this.#set = join(realpathSync.native(checkout.prepared), 'copies', setName(checkout.clone));
     const ready = join(this.#set, 'ready');
     if (entryAt(ready) === null) return;
     if (isResumed) for (const path of readText(ready).match(/[^\0]+/g) ?? []) this.#ready.add(path);
@@ -96,8 +96,8 @@ export class PrivateCopies {
    * @throws ActivityError when the copy cannot be written.
    */
   directory(path: string, top: string = this.#checkout.repository): Promise<string> {
-    return this.#inTurn(path, async () => {
-      const copy = this.#placeOf(path, top);
+    return this.#serialized(path, async () => {
+      const copy = this.#copyPath(path, top);
       const linked = new Set<string>();
       await this.#update(path, copy, top, linked);
       await this.#updateAll(linked, top);
@@ -107,7 +107,7 @@ export class PrivateCopies {
 
   /** Copies a directory under `top` to the same relative path in the checkout itself, rather than into the set. */
   intoCheckout(path: string, top: string): Promise<void> {
-    return this.#inTurn(path, async () => {
+    return this.#serialized(path, async () => {
       const linked = new Set<string>();
       const [from, to] = [realpathSync.native(path), join(this.#checkout.clone, relative(top, path))];
       mkdirSync(dirname(to), { recursive: true });
@@ -125,16 +125,16 @@ export class PrivateCopies {
     }
   }
 
-  #inTurn<T>(path: string, job: () => Promise<T>): Promise<T> {
-    const turn = this.#turn.then(job).catch((cause: unknown) => {
+  #serialized<T>(path: string, job: () => Promise<T>): Promise<T> {
+    const turn = this.#queue.then(job).catch((cause: unknown) => {
       const next = 'free disk space, or set SKEIN_CACHE to another directory';
       throw new ActivityError(`cannot copy ${path} to ${this.#set}: ${(cause as Error).message}; ${next}`, { retryable: false });
     });
-    this.#turn = turn.catch(() => undefined);
+    this.#queue = turn.catch(() => undefined);
     return turn;
   }
 
-  #placeOf(path: string, top: string): string {
+  #copyPath(path: string, top: string): string {
     return path !== top && within(path, top) ? join(this.#set, 'tree', relative(top, path)) : join(this.#set, 'outside', path);
   }
 
@@ -146,9 +146,9 @@ export class PrivateCopies {
   async #update(path: string, to: string, top: string, linked: Set<string>): Promise<void> {
     const key = relative(this.#set, to);
     if ([...this.#ready].some((ready) => within(key, ready))) return;
-    const state = (this.#state ??= await acquire(this.#set, this.#checkout.clone));
+    const state = (this.#state ??= await acquireSet(this.#set, this.#checkout.clone));
     let parent = this.#set;
-    for (const name of dirname(key).split('/')) await openDirectory((parent = join(parent, name)));
+    for (const name of dirname(key).split('/')) await ensureUsableDirectory((parent = join(parent, name)));
     const from = realpathSync.native(path);
     const rules = this.#rules({ path, from, to, top, linked, modules: join(this.#set, 'tree') });
     state[key] = await mirror(from, to, state[key] ?? {}, rules);
@@ -166,30 +166,30 @@ export class PrivateCopies {
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
     const isShared = this.#encloses(from); // e.g. after `python -m venv .`
-    const inRepository = (goal: string): string | null => {
-      const base = [top, repository].find((each) => within(goal, each));
-      const inner = base === undefined ? null : relative(base, goal);
+    const inRepository = (target: string): string | null => {
+      const base = [top, repository].find((each) => within(target, each));
+      const inner = base === undefined ? null : relative(base, target);
       return inner === null ? null : join(inner.split('/').includes('node_modules') ? modules : clone, inner);
     };
     const moved = new RegExp([...new Set([path, from])].map((each) => `${escapeRegExp(each)}(?![\\w.-])`).join('|'), 'g');
     return {
-      link: (here, there, goal) => {
-        if (within(goal, from)) return relative(dirname(there), join(to, relative(from, goal))) || '.';
-        const real = realPath(here);
+      link: (sourcePath, destination, target) => {
+        if (within(target, from)) return relative(dirname(destination), join(to, relative(from, target))) || '.';
+        const real = realPath(sourcePath);
         const found = real === null ? null : statSync(real);
         // Keep the link to the Python interpreter, which locates its libraries relative to its real path.
         if (
           isVirtualEnv &&
           found?.isFile() === true &&
-          dirname(here) === join(from, 'bin') &&
-          /^(?:python|pypy)/.test(basename(here))
+          dirname(sourcePath) === join(from, 'bin') &&
+          /^(?:python|pypy)/.test(basename(sourcePath))
         )
-          return goal;
-        const own = inRepository(goal) ?? inRepository(real ?? goal);
+          return target;
+        const own = inRepository(target) ?? inRepository(real ?? target);
         if (own !== null) return own;
         // Redirect a dangling link, since writing through it would create its target.
-        if (real === null) return join(this.#set, 'outside', goal);
-        return found!.isFile() && !real.includes('/node_modules/') ? null : this.#outside(real, linked);
+        if (real === null) return join(this.#set, 'outside', target);
+        return found!.isFile() && !real.includes('/node_modules/') ? null : this.#externalCopyPath(real, linked);
       },
       skips: (inner) =>
         isShared
@@ -215,7 +215,7 @@ export class PrivateCopies {
    * Handles a link to `real`, a path outside the repository. Adds the directories to copy to `linked`, and returns the new link
    * target.
    */
-  #outside(real: string, linked: Set<string>): string {
+  #externalCopyPath(real: string, linked: Set<string>): string {
     const at = real.indexOf('/node_modules/');
     const directory = at < 0 ? real : real.slice(0, at + '/node_modules'.length);
     if (this.#encloses(directory) || entryAt(directory)?.isDirectory() !== true) return real;
@@ -227,7 +227,7 @@ export class PrivateCopies {
   }
 }
 
-const nameOf = (clone: string): string => createHash('sha256').update(clone).digest('hex').slice(0, 12);
+const setName = (clone: string): string => createHash('sha256').update(clone).digest('hex').slice(0, 12);
 const escapeRegExp = (text: string): string => text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
 
 /**
@@ -245,7 +245,7 @@ function withUsableShebang(text: string, directory: string): string {
 /**
  * Takes over an unused set unless the checkout already has one, removes sets unused for a day, and returns the stored signatures.
  */
-async function acquire(set: string, clone: string): Promise<Record<string, Signatures>> {
+async function acquireSet(set: string, clone: string): Promise<Record<string, Signatures>> {
   const pool = dirname(set);
   mkdirSync(pool, { recursive: true, mode: 0o700 });
   const abandoned: string[] = [];
@@ -253,10 +253,10 @@ async function acquire(set: string, clone: string): Promise<Record<string, Signa
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
     const [other, owner] = [join(pool, name), readText(join(pool, name, 'owner'))];
     // If the name does not match the owner, another process is taking the set over. Its rename updated the directory's ctime.
-    const isOwned = nameOf(owner) === name;
+    const isOwned = setName(owner) === name;
     if (other === set || (isOwned && existsSync(owner))) continue;
     const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
-    const to = isOwned && !existsSync(set) ? set : ageMs > UNUSED_MS_MAX ? join(pool, `removed-${nameOf(name)}`) : null;
+    const to = isOwned && !existsSync(set) ? set : ageMs > UNUSED_MS_MAX ? join(pool, `removed-${setName(name)}`) : null;
     try {
       if (to !== null) renameSync(other, to);
       if (to !== null && to !== set) abandoned.push(to);

@@ -7,7 +7,7 @@ import { basename, join, relative, resolve } from 'node:path';
 import { entryAt, realPath } from '../../../../runtime/embedded/paths.ts';
 import { listFiles } from './ignored.ts';
 
-export interface Survey {
+export interface WorkingTreeSurvey {
   /** Real paths of `node_modules` directories and virtual environments. */
   readonly dependencies: readonly string[];
   /** Untracked `.env` files and private keys, and every `.skein` directory. */
@@ -28,7 +28,7 @@ const SECRET = /^\.env(?:rc|[._-].+)?$|\.env$|^\.(?:npmrc|netrc|dev\.vars)$|\.(?
 const IGNORED_DIRECTORIES_MAX = 2_000;
 
 /** Outside a git repository every file counts as ignored. */
-export async function survey(top: string): Promise<Survey> {
+export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey> {
   const [known, ignored] = await Promise.all([
     listFiles(top, ['--cached', '--others', '--exclude-standard', '--directory', '-t']).catch(() => []),
     listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => ['./']),

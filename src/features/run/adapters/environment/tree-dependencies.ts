@@ -5,19 +5,19 @@
  */
 import { realpathSync } from 'node:fs';
 import { provideCargo } from './install/cargo.ts';
-import { differing, manifestsIn, projectFiles } from './install/files.ts';
+import { changedManifests, findManifests, projectFiles } from './install/files.ts';
 import { provideGo } from './install/go.ts';
 import { provideMaven } from './install/maven.ts';
 import { provideNode } from './install/node.ts';
 import { providePython } from './install/python.ts';
-import { type DependencyRequest, type Installer, type Installing, problem, type TreeDependencies } from './install/request.ts';
+import { type DependencyRequest, type Installer, type InstallContext, dependencyProblem, type TreeDependencies } from './install/request.ts';
 import { freshCopies, needsCopies } from './private-copies.ts';
 
 export type { DependencyProblem, DependencyRequest, TreeDependencies } from './install/request.ts';
 
 export async function provideDependencies(request: DependencyRequest): Promise<TreeDependencies> {
   const [clone, repository] = [realpathSync.native(request.clone), realpathSync.native(request.repository)];
-  const installing: Installing = {
+  const installing: InstallContext = {
     ...request,
     clone,
     repository,
@@ -27,7 +27,7 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
     ...((await needsCopies(request.sandbox)) ? { copies: freshCopies({ clone, repository, prepared: request.prepared }) } : {}),
   };
   const parts: Partial<TreeDependencies>[] = [];
-  for (const installer of [provideNode, provideGo, provideCargo, providePython, provideMaven, noticeOthers])
+  for (const installer of [provideNode, provideGo, provideCargo, providePython, provideMaven, reportUnsupportedManagers])
     parts.push(await installer(installing));
   const problems = parts.flatMap((part) => part.problem ?? []);
   return {
@@ -42,8 +42,8 @@ export async function provideDependencies(request: DependencyRequest): Promise<T
  * Reports a changed Composer or Pipenv lock file as unsupported, because those tools load whatever is installed without checking
  * it. Bundler and Gradle detect a mismatch themselves.
  */
-const noticeOthers: Installer = async (request) => {
+const reportUnsupportedManagers: Installer = async (request) => {
   const [changed] =
-    request.setup === null ? await differing(request, manifestsIn(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/)) : [];
-  return changed === undefined ? {} : { problem: problem('unsupported', changed, 'its package manager is not supported') };
+    request.setup === null ? await changedManifests(request, findManifests(request, /(^|\/)(composer\.lock|Pipfile(\.lock)?)$/)) : [];
+  return changed === undefined ? {} : { problem: dependencyProblem('unsupported', changed, 'its package manager is not supported') };
 };

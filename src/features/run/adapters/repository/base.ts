@@ -5,11 +5,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
-import { namesFilter } from './filters.ts';
+import { mentionsFilter } from './filters.ts';
 import { git, type GitIo, type GitOptions, type Repository } from './git.ts';
 import { type Entry, isNamed } from './index-file.ts';
 
-export interface Base {
+export interface BaseSnapshot {
   readonly entries: readonly Entry[];
   /** The base's own `.gitignore` rules in order of precedence, without those that `excludeRules` adds. */
   readonly rules: readonly string[];
@@ -21,24 +21,24 @@ export interface Base {
 const TEXTS_MAX = 4096; // enough for the rule files of a large monorepo, which rarely change within a run
 const texts = new Map<string, string>();
 
-export const nul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
+export const splitNul = (text: string): readonly string[] => text.split('\0').filter((part) => part !== '');
 
-export async function baseOf(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<Base> {
+export async function readBaseSnapshot(io: GitIo, options: GitOptions, entries: readonly Entry[]): Promise<BaseSnapshot> {
   const named = (name: string): readonly Entry[] =>
     entries.filter((entry) => isNamed(entry.path, name) && entry.mode.startsWith('100'));
   const ignores = named('.gitignore').toSorted((a, b) => a.path.split('/').length - b.path.split('/').length);
   const attributes = named('.gitattributes');
-  const found = await textsOf(io, options, [...ignores, ...attributes]);
+  const found = await readBlobTexts(io, options, [...ignores, ...attributes]);
   return {
     entries,
-    rules: ignores.map(({ sha, path }) => rooted(found.get(sha)!, path === '.gitignore' ? '' : dirname(path))),
+    rules: ignores.map(({ sha, path }) => rebaseIgnoreRules(found.get(sha)!, path === '.gitignore' ? '' : dirname(path))),
     hasAttributes: attributes.length > 0,
-    assignsFilters: attributes.some(({ sha }) => namesFilter(found.get(sha)!)),
+    assignsFilters: attributes.some(({ sha }) => mentionsFilter(found.get(sha)!)),
   };
 }
 
 /** Reads the files' contents through a cache, keyed by blob id. */
-async function textsOf(
+async function readBlobTexts(
   io: GitIo,
   options: GitOptions,
   files: readonly Pick<Entry, 'sha' | 'path'>[],
@@ -62,7 +62,7 @@ async function textsOf(
 }
 
 /** Tool by-products that would otherwise be committed to a repository without ignore rules. Tracked files are not affected. */
-const LITTER: readonly string[] = [
+const DEFAULT_EXCLUDES: readonly string[] = [
   'node_modules',
   '__pycache__/',
   '*.pyc',
@@ -76,13 +76,13 @@ const LITTER: readonly string[] = [
 ];
 
 /** Returns the ignore rules that apply regardless of the tree's contents: Skein's defaults and the user's `.git/info/exclude`. */
-export function excludes(repository: Repository): string {
+export function excludeRules(repository: Repository): string {
   const own = join(repository.commonDir, 'info', 'exclude');
-  return `${LITTER.join('\n')}\n${existsSync(own) ? readFileSync(own, 'utf8') : ''}\n`;
+  return `${DEFAULT_EXCLUDES.join('\n')}\n${existsSync(own) ? readFileSync(own, 'utf8') : ''}\n`;
 }
 
 /** Rewrites the rules of a `.gitignore` in `directory` so that they have the same meaning at the repository root. */
-export function rooted(text: string, directory: string): string {
+export function rebaseIgnoreRules(text: string, directory: string): string {
   if (directory === '') return text;
   const at = directory.replaceAll(/[\\*?[\]!#]/g, '\\$&');
   return text

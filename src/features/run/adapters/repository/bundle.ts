@@ -3,40 +3,40 @@
  * before it sets any ref, so an interruption leaves only unreferenced objects that git's gc removes.
  */
 import { DURABLE, git, gitOk, type GitIo, type GitOptions, repositoryAt } from './git.ts';
-import { checkedOutIn } from './refs.ts';
+import { workingTreesOnBranch } from './refs.ts';
 
-const OWN = ['refs/heads/skein/', 'refs/skein/'] as const;
+const OWN_REF_PREFIXES = ['refs/heads/skein/', 'refs/skein/'] as const;
 /** The ref that records the remaining work of a restore in progress. It is local to one repository and is never backed up. */
-export const RESTORING = 'refs/skein/restoring';
+export const RESTORING_REF = 'refs/skein/restoring';
 
 export type Refs = Map<string, string>;
 
-async function inside(io: GitIo, top: string): Promise<GitOptions> {
+async function commonDirOptions(io: GitIo, top: string): Promise<GitOptions> {
   const { commonDir } = await repositoryAt(io, top);
   return { cwd: commonDir, gitDir: commonDir };
 }
 
 /** Returns one of `refs` that is checked out in some working tree, or null. Moving such a branch would change the user's work. */
-export async function checkedOutAmong(io: GitIo, top: string, refs: readonly string[]): Promise<string | null> {
+export async function findCheckedOutRef(io: GitIo, top: string, refs: readonly string[]): Promise<string | null> {
   const repository = await repositoryAt(io, top);
   // oxlint-disable-next-line no-await-in-loop -- a few
-  for (const ref of refs) if ((await checkedOutIn(io, repository, ref)).length > 0) return ref;
+  for (const ref of refs) if ((await workingTreesOnBranch(io, repository, ref)).length > 0) return ref;
   return null;
 }
 
 /** Whether `ref` is a valid name for one of Skein's refs in a backup. */
 export function isOwnRef(ref: string): boolean {
   return (
-    ref !== RESTORING && /^refs\/(?:heads\/skein|skein)(?:\/[\w.-]+)+$/.test(ref) && !/\.\.|\/\.|\.lock(?:\/|$)|\.$/.test(ref)
+    ref !== RESTORING_REF && /^refs\/(?:heads\/skein|skein)(?:\/[\w.-]+)+$/.test(ref) && !/\.\.|\/\.|\.lock(?:\/|$)|\.$/.test(ref)
   );
 }
 
 export async function ownRefs(io: GitIo, top: string): Promise<Refs> {
-  const listed = await gitOk(io, ['for-each-ref', '--format=%(objectname) %(refname)', ...OWN], await inside(io, top));
-  return refsIn(listed);
+  const listed = await gitOk(io, ['for-each-ref', '--format=%(objectname) %(refname)', ...OWN_REF_PREFIXES], await commonDirOptions(io, top));
+  return parseRefs(listed);
 }
 
-function refsIn(text: string): Refs {
+function parseRefs(text: string): Refs {
   const lines = text.split('\n').map((line) => /^([0-9a-f]{40,64}) (\S+)$/.exec(line));
   return new Map(lines.flatMap((line) => (line !== null && isOwnRef(line[2]!) ? [[line[2]!, line[1]!]] : [])));
 }
@@ -44,14 +44,14 @@ function refsIn(text: string): Refs {
 /** Writes all of Skein's refs to the bundle `file` and returns the refs that it contains. Writes nothing if there are none. */
 export async function bundleRefs(io: GitIo, top: string, file: string): Promise<Refs> {
   if ((await ownRefs(io, top)).size === 0) return new Map();
-  const globs = [`--exclude=${RESTORING}`, ...OWN.map((name) => `--glob=${name}*`)];
-  await gitOk(io, ['bundle', 'create', '--quiet', file, ...globs], await inside(io, top));
-  return refsIn(await gitOk(io, ['bundle', 'list-heads', file], await inside(io, top)));
+  const globs = [`--exclude=${RESTORING_REF}`, ...OWN_REF_PREFIXES.map((name) => `--glob=${name}*`)];
+  await gitOk(io, ['bundle', 'create', '--quiet', file, ...globs], await commonDirOptions(io, top));
+  return parseRefs(await gitOk(io, ['bundle', 'list-heads', file], await commonDirOptions(io, top)));
 }
 
 /** Imports a bundle's objects. Rejects if any of `wanted`, or an object reachable from them, is still missing afterwards. */
 export async function unbundle(io: GitIo, top: string, file: string, wanted: readonly string[]): Promise<void> {
-  const options = { ...(await inside(io, top)), config: [...DURABLE, 'transfer.fsckObjects=true'] };
+  const options = { ...(await commonDirOptions(io, top)), config: [...DURABLE, 'transfer.fsckObjects=true'] };
   await gitOk(io, ['bundle', 'unbundle', file], options);
   const stdin = [...new Set(wanted), ''].join('\n');
   await gitOk(io, ['rev-list', '--objects', '--quiet', '--stdin', '--not', '--all'], { ...options, stdin });
@@ -61,18 +61,18 @@ export async function unbundle(io: GitIo, top: string, file: string, wanted: rea
 export async function setOwnRefs(io: GitIo, top: string, refs: ReadonlyMap<string, string | null>): Promise<void> {
   const lines = [...refs].map(([ref, to]) => (to === null ? `delete ${ref}` : `update ${ref} ${to}`));
   if (lines.length === 0) return;
-  const options = { ...(await inside(io, top)), config: DURABLE, stdin: `${lines.join('\n')}\n` };
+  const options = { ...(await commonDirOptions(io, top)), config: DURABLE, stdin: `${lines.join('\n')}\n` };
   await gitOk(io, ['update-ref', '-m', 'skein: restored', '--create-reflog', '--stdin'], options);
 }
 
 /** Durably stores `text` as a blob under one of Skein's refs. */
-export async function noteUnder(io: GitIo, top: string, ref: string, text: string): Promise<void> {
-  const options = { ...(await inside(io, top)), config: DURABLE };
+export async function writeRefText(io: GitIo, top: string, ref: string, text: string): Promise<void> {
+  const options = { ...(await commonDirOptions(io, top)), config: DURABLE };
   const blob = await gitOk(io, ['hash-object', '-w', '--stdin'], { ...options, stdin: text });
   await gitOk(io, ['update-ref', ref, blob], options);
 }
 
-export async function notedUnder(io: GitIo, top: string, ref: string): Promise<string | null> {
-  const found = await git(io, ['cat-file', 'blob', ref], await inside(io, top));
+export async function readRefText(io: GitIo, top: string, ref: string): Promise<string | null> {
+  const found = await git(io, ['cat-file', 'blob', ref], await commonDirOptions(io, top));
   return found.code === 0 ? found.out : null;
 }

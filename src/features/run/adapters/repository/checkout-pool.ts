@@ -13,7 +13,7 @@ import { removeInBackground } from './remove-tree.ts';
 import { scrub } from './scrub.ts';
 
 /** The state of a checkout immediately after git created it. */
-export interface Pristine {
+export interface PristineCheckout {
   readonly index: Buffer;
   /** The settings that affect file contents on checkout: attributes and line endings. */
   readonly conversion: string;
@@ -24,14 +24,14 @@ export interface Pristine {
 interface Pool {
   readonly root: string;
   readonly trash: string;
-  readonly lent: Map<string, Pristine>;
-  readonly spare: (Pristine & { readonly path: string })[];
+  readonly lent: Map<string, PristineCheckout>;
+  readonly spare: (PristineCheckout & { readonly path: string })[];
   released: number;
 }
 
 const SPARE = 'spare';
 const pools = new Set<Pool>();
-const users = new Map<string, number>();
+const useCounts = new Map<string, number>();
 
 /**
  * Enables reuse of checkouts under the run's directory. The returned function closes the pool and deletes the spare checkouts.
@@ -52,8 +52,8 @@ export async function openCheckoutPool(places: Places, run: string): Promise<() 
  * Moves a spare checkout to `tree`, which must not exist, and keeps only its unmodified files. Returns null, leaving nothing at
  * `tree`, if there is no usable spare.
  */
-export async function takeSpare(tree: string, { objectFormat }: Repository): Promise<Pristine | null> {
-  const pool = poolOf(canonical(tree));
+export async function takeSpare(tree: string, { objectFormat }: Repository): Promise<PristineCheckout | null> {
+  const pool = findPool(canonical(tree));
   const spare = pool?.spare.pop();
   if (pool === undefined || spare === undefined || !move(spare.path, tree)) return null;
   try {
@@ -68,17 +68,17 @@ export async function takeSpare(tree: string, { objectFormat }: Repository): Pro
 /** Records a new checkout for later reuse. Returns false if its path is not in any pool. */
 export function registerCheckout(tree: string, index: Buffer, conversion: string): boolean {
   const path = canonical(tree);
-  return poolOf(path)?.lent.set(path, { index, conversion, folderMode: lstatSync(path).mode }) !== undefined;
+  return findPool(path)?.lent.set(path, { index, conversion, folderMode: lstatSync(path).mode }) !== undefined;
 }
 
 /** Moves a checkout into its pool if it can be reused. Otherwise leaves it for the caller to delete. */
 export function releaseCheckout(tree: string): void {
   const path = canonical(tree);
-  const pool = poolOf(path);
+  const pool = findPool(path);
   const pristine = pool?.lent.get(path);
   if (pool === undefined || pristine === undefined) return;
   pool.lent.delete(path);
-  if (users.has(path)) return;
+  if (useCounts.has(path)) return;
   const spare = join(pool.root, SPARE, String(++pool.released));
   if (move(path, spare)) pool.spare.push({ ...pristine, path: spare });
 }
@@ -89,13 +89,13 @@ export function releaseCheckout(tree: string): void {
  */
 export async function usingCheckout<T>(tree: string, job: () => Promise<T>): Promise<T> {
   const path = canonical(tree);
-  users.set(path, (users.get(path) ?? 0) + 1);
+  useCounts.set(path, (useCounts.get(path) ?? 0) + 1);
   try {
     return await job();
   } finally {
-    const left = users.get(path)! - 1;
-    if (left === 0) users.delete(path);
-    else users.set(path, left);
+    const left = useCounts.get(path)! - 1;
+    if (left === 0) useCounts.delete(path);
+    else useCounts.set(path, left);
   }
 }
 
@@ -105,7 +105,7 @@ function canonical(path: string): string {
   return (realPath(path.slice(0, at)) ?? path.slice(0, at)) + path.slice(at);
 }
 
-function poolOf(path: string): Pool | undefined {
+function findPool(path: string): Pool | undefined {
   return [...pools].find(({ root }) => path.startsWith(root + sep));
 }
 

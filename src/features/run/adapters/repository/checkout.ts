@@ -8,15 +8,15 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { registerCheckout, takeSpare } from './checkout-pool.ts';
-import { commitId, commitOf, readCommit, writeCommit } from './commits.ts';
+import { commitId, buildCommit, readCommit, writeCommit } from './commits.ts';
 import {
   type Conversions,
-  conversionsOf,
+  readConversions,
   filterSections,
-  filtersOf,
+  filtersByPath,
   lacksLfsContent,
-  namesFilter,
-  quoted,
+  mentionsFilter,
+  quoteGitValue,
   withFilters,
 } from './filters.ts';
 import { findRepository, git, type GitIo, type GitOptions, makeGitDirectory, type Repository, repositoryAt } from './git.ts';
@@ -36,8 +36,8 @@ export type CheckOut = (repository: string, tree: string, into: string, io: GitI
  */
 export const checkOutTree: CheckOut = async (top, tree, into, io) => {
   const repository = await repositoryAt(io, top);
-  const { head, time, tags } = await historyOf(io, repository);
-  const commit = commitOf({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
+  const { head, time, tags } = await readHistory(io, repository);
+  const commit = buildCommit({ tree, parent: head, message: 'the tree under check\n', author: 'checks', time });
   const { index } = await checkOutPooled(io, repository, { into, tree, head: commitId(commit) });
   await writeCommit(join(into, '.git', 'objects'), commit, false);
   if (tags !== '') writeFileSync(join(into, '.git', 'packed-refs'), tags);
@@ -54,7 +54,7 @@ interface History {
 /** Cached so that all checkouts of a run have the same history. */
 const histories = new WeakMap<Repository, History>();
 
-async function historyOf(io: GitIo, repository: Repository): Promise<History> {
+async function readHistory(io: GitIo, repository: Repository): Promise<History> {
   const known = histories.get(repository);
   if (known !== undefined) return known;
   const inside = { cwd: repository.top, gitDir: repository.gitDir };
@@ -97,12 +97,12 @@ export interface CheckoutRequest {
 
 /** Creates a checkout. Nothing is flushed to disk, because checkouts are recreated after a power failure. */
 export async function checkOut(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
-  return writeCheckout(io, repository, await conversionsOf(io, repository), request, null);
+  return writeCheckout(io, repository, await readConversions(io, repository), request, null);
 }
 
 /** Like `checkOut`, but starts from a spare checkout if the run has one. Return it to the pool with `releaseCheckout`. */
 export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
-  const conversions = await conversionsOf(io, repository);
+  const conversions = await readConversions(io, repository);
   const spare = await takeSpare(request.into, repository);
   let made = await writeCheckout(io, repository, conversions, request, spare?.index ?? null);
   const conversion = conversionKey(repository, conversions, made.index);
@@ -133,7 +133,7 @@ async function writeCheckout(
 ): Promise<CheckedOut> {
   const gitDir = join(into, '.git');
   const settings = conversions.settings.map((one) =>
-    one.replace(/^core\.(\w+)=(.*)$/s, (_, key: string, value: string) => `\t${key} = ${quoted(value)}`),
+    one.replace(/^core\.(\w+)=(.*)$/s, (_, key: string, value: string) => `\t${key} = ${quoteGitValue(value)}`),
   );
   makeGitDirectory(gitDir, repository, { head, bare: false, config: ['[core]', ...settings, ...config] });
   if (conversions.attributes !== '') writeFileSync(join(gitDir, 'info', 'attributes'), conversions.attributes);
@@ -153,9 +153,9 @@ async function writeCheckout(
   const entries = parseIndex(index, repository.objectFormat)!;
   const files = entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !path.includes('\uFFFD') ? [path] : []));
   const assigns = (path: string): boolean =>
-    isNamed(path, '.gitattributes') && namesFilter(readFileSync(join(into, path), 'utf8'));
+    isNamed(path, '.gitattributes') && mentionsFilter(readFileSync(join(into, path), 'utf8'));
   if (!conversions.assignsFilters && !files.some(assigns)) return { inTree, index, converts };
-  const filters = [...(await filtersOf(io, inTree, files))].filter(([, name]) => conversions.drivers.has(name));
+  const filters = [...(await filtersByPath(io, inTree, files))].filter(([, name]) => conversions.drivers.has(name));
   const names = filters.map(([, name]) => name);
   const paths = filters.flatMap(([path, name]) => (lacksLfsContent(conversions, name, join(into, path)) ? [] : [path]));
   if (paths.length > 0) {

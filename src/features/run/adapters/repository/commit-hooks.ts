@@ -15,9 +15,9 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { nul } from './base.ts';
+import { splitNul } from './base.ts';
 import { checkOut } from './checkout.ts';
-import { conversionsOf, quoted, withFilters } from './filters.ts';
+import { readConversions, quoteGitValue, withFilters } from './filters.ts';
 import { git, type GitIo, gitOk, type GitOptions, type Repository, userEnvironment } from './git.ts';
 
 /** In the order in which `git commit` runs them. */
@@ -68,7 +68,7 @@ const HOOK_CONFIGURATION =
 /** Settings that describe the user's own git directory, or would let the checkout reach a remote. */
 const NOT_COPIED = /^(core|extensions|filter|include|includeif|index|lfs|remote|branch|submodule)\./;
 
-export async function hooksOf(io: GitIo, { top }: Repository): Promise<Hooks> {
+export async function findCommitHooks(io: GitIo, { top }: Repository): Promise<Hooks> {
   const found = await runAsUser(io, top, ['rev-parse', '--path-format=absolute', '--git-path', 'hooks']);
   const directory = found.stdout.toString().replace(/\n$/, '');
   return { directory, names: HOOKS.filter((name) => isExecutable(join(directory, name))) };
@@ -78,7 +78,7 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
   const { hooks, branch, commits, into } = run;
   const from = commits[0]!.parent;
   const inTree = await hookCheckout(io, repository, run, from);
-  const parts = await hookFiles(io, repository, hooks, from);
+  const isHookFile = await hookFiles(io, repository, hooks, from);
   const kept = new Set<string>();
   const messages: string[] = [];
   const messageFile = join(into, '.git', 'COMMIT_EDITMSG');
@@ -87,14 +87,14 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
   for (const { task, parent, tree, message } of commits) {
     writeFileSync(join(into, '.git', branch), `${parent}\n`);
     await gitOk(io, ['read-tree', '--reset', '-u', tree], inTree);
-    const changed = nul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-status', '--no-renames', from, tree], inTree));
-    const own = changed.filter((path, i) => i % 2 === 1 && parts(path));
-    const staged = own.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
+    const changed = splitNul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-status', '--no-renames', from, tree], inTree));
+    const changedHookFiles = changed.filter((path, i) => i % 2 === 1 && isHookFile(path));
+    const staged = changedHookFiles.filter((path) => changed[changed.indexOf(path) - 1] !== 'D');
     // Restore the user's hook files in the working tree only. The index keeps the commit's version, so a hook sees the full
     // staged diff.
-    await withPaths(['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'], own);
+    await withPaths(['restore', `--source=${from}`, '--worktree', '--pathspec-from-file=-', '--pathspec-file-nul'], changedHookFiles);
     await withPaths(['update-index', '--assume-unchanged', '-z', '--stdin'], staged);
-    for (const path of own) kept.add(path);
+    for (const path of changedHookFiles) kept.add(path);
     writeFileSync(messageFile, message);
     for (const hook of hooks.names) {
       const args = { 'pre-commit': [], 'prepare-commit-msg': [messageFile, 'message'], 'commit-msg': [messageFile] }[hook];
@@ -109,7 +109,7 @@ export async function runHooks(io: GitIo, repository: Repository, run: HookRun):
     }
     const after = await gitOk(io, ['write-tree'], inTree);
     if (after !== tree) {
-      const lines = nul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-only', tree, after], inTree)).slice(0, LINES_MAX);
+      const lines = splitNul(await gitOk(io, ['diff-tree', '-r', '-z', '--name-only', tree, after], inTree)).slice(0, LINES_MAX);
       return { ok: false, task, hook: hooks.names[0]!, what: 'staged unchecked changes to', lines };
     }
     messages.push(readFileSync(messageFile, 'utf8'));
@@ -150,16 +150,16 @@ async function hookCheckout(
     ([whole, section, subsection, key, value = 'true']) =>
       NOT_COPIED.test(whole)
         ? []
-        : [`[${section}${subsection === undefined ? '' : ` ${quoted(subsection)}`}]\n\t${key} = ${quoted(value)}\n`],
+        : [`[${section}${subsection === undefined ? '' : ` ${quoteGitValue(subsection)}`}]\n\t${key} = ${quoteGitValue(value)}\n`],
   );
   appendFileSync(
     join(into, '.git', 'config'),
-    `${settings.join('')}[core]\n\thooksPath = ${quoted(hooks.directory)}\n\tfsmonitor = false\n`,
+    `${settings.join('')}[core]\n\thooksPath = ${quoteGitValue(hooks.directory)}\n\tfsmonitor = false\n`,
   );
   symlinkSync(hooks.directory, join(into, '.git', 'hooks')); // hooks look for their helpers in `.git/hooks`
   mkdirSync(dirname(join(into, '.git', branch)), { recursive: true });
   await prepare?.(into);
-  const conversions = await conversionsOf(io, repository);
+  const conversions = await readConversions(io, repository);
   return withFilters(inTree, repository, conversions, conversions.drivers.keys(), 'smudge');
 }
 
@@ -170,14 +170,14 @@ async function hookCheckout(
 async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: string): Promise<(path: string) => boolean> {
   const folder = `${relative(top, hooks.directory)}/`;
   const isOwn = (path: string): boolean => path.startsWith(folder) || HOOK_CONFIGURATION.test(path);
-  const tracked = nul(await gitOk(io, ['ls-tree', '-r', '-z', '--name-only', from], { cwd: top, asUser: true }));
+  const tracked = splitNul(await gitOk(io, ['ls-tree', '-r', '-z', '--name-only', from], { cwd: top, asUser: true }));
   const scripts = new Set<string>();
   const unread = [
     ...hooks.names.map((name) => join(hooks.directory, name)),
     ...tracked.filter(isOwn).map((path) => join(top, path)),
   ];
   for (const file of unread) {
-    const text = textOf(file);
+    const text = readScript(file);
     const words = new Set(text.split(/[\s"'`=;&|()<>,[\]]+/).map((word) => basename(word)));
     for (const path of tracked) {
       if (scripts.has(path) || !words.has(basename(path))) continue;
@@ -191,7 +191,7 @@ async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: str
   return (path) => isOwn(path) || scripts.has(path);
 }
 
-function textOf(path: string): string {
+function readScript(path: string): string {
   const file = existsSync(path) ? statSync(path) : null;
   return file?.isFile() === true && file.size <= SCRIPT_BYTES_MAX ? readFileSync(path, 'utf8') : '';
 }

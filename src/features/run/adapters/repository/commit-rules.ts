@@ -3,10 +3,10 @@
  * and signs the commits if `commit.gpgSign` is set. The trees stay exactly as they were checked. It writes objects but moves no
  * ref.
  */
-import { type HookName, type HookOutcome, hooksOf, runAsUser, runHooks } from './commit-hooks.ts';
+import { type HookName, type HookOutcome, findCommitHooks, runAsUser, runHooks } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, writeCommit } from './commits.ts';
 import { DURABLE, type GitIo, type Repository, repositoryAt } from './git.ts';
-import { keysIn } from './landing.ts';
+import { parseLandingKeys } from './landing.ts';
 import type { LandPlan, LandRefusal } from './onto.ts';
 import { removeTree } from './remove-tree.ts';
 
@@ -40,7 +40,7 @@ export async function applyCommitRules(
   }
   const notes: string[] = [];
   let messages: readonly string[] = drafts.map(({ message }) => message);
-  const hooks = await hooksOf(io, repository);
+  const hooks = await findCommitHooks(io, repository);
   const named = hooks.names.join(', ');
   if (named !== '' && !rules.hooks) notes.push(`hooks skipped (--no-verify): ${named}`);
   else if (named !== '') {
@@ -56,12 +56,12 @@ export async function applyCommitRules(
       const message = `the ${ran.hook} hook ${ran.what} the commit of ${ran.task}; nothing was landed`;
       return { ok: false, reason: 'hook', message, todo: remedyFor(ran.hook), paths: ran.lines };
     }
-    messages = ran.messages.map((message, i) => withIdentity(message, drafts[i]!.message));
+    messages = ran.messages.map((message, i) => withSkeinTrailers(message, drafts[i]!.message));
     notes.push(`hooks accepted every commit: ${named}`);
     if (ran.kept.length > 0) notes.push(`the hooks ran your version of files that this run changes: ${ran.kept.join(', ')}`);
   }
   const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
-  if (setting.exitCode !== 0) return unsigned(setting.stderr);
+  if (setting.exitCode !== 0) return signingRefusal(setting.stderr);
   const signs = setting.stdout.toString().trim() === 'true';
   let parent = plan.from;
   const commits: LandPlan['commits'][number][] = [];
@@ -69,7 +69,7 @@ export async function applyCommitRules(
     const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: messages[i]! };
     if (signs) {
       const signed = await sign(io, repository, text);
-      if (signed.exitCode !== 0) return unsigned(signed.stderr);
+      if (signed.exitCode !== 0) return signingRefusal(signed.stderr);
       parent = signed.stdout.toString().trim();
     } else parent = commitId(text) === plan.commits[i]!.commit ? commitId(text) : await writeCommit(repository.objects, text);
     commits.push({ ...plan.commits[i]!, commit: parent });
@@ -86,7 +86,7 @@ function remedyFor(hook: HookName): string {
     : `set \`commit-message\` in skein.yaml for the next run, for example "feat: {title}"; ${skip}`;
 }
 
-function unsigned(stderr: Buffer): LandRefusal {
+function signingRefusal(stderr: Buffer): LandRefusal {
   return {
     ok: false,
     reason: 'signing',
@@ -97,8 +97,8 @@ function unsigned(stderr: Buffer): LandRefusal {
 }
 
 /** Restores the `Skein-Run` and `Skein-Task` trailers that identify a landed task, if a hook removed them. */
-function withIdentity(message: string, original: string): string {
-  if (keysIn(message).at(-1) === keysIn(original).at(-1)) return message;
+function withSkeinTrailers(message: string, original: string): string {
+  if (parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
   return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task): .*\n/gm)?.join('') ?? ''}`;
 }
 

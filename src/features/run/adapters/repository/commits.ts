@@ -2,7 +2,7 @@
  * Reads and writes git commit objects. Commits are immutable and each task refers to about ten, so recent ones are cached in
  * memory.
  */
-import { failure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
+import { gitFailure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
 
 export interface Commit {
@@ -30,22 +30,22 @@ export interface CommitParts {
   readonly time: number;
 }
 
-const KNOWN_MAX = 512; // several times the number of commits that a full landing queue refers to
-const known = new Map<string, Commit>();
+const CACHED_COMMITS_MAX = 512; // several times the number of commits that a full landing queue refers to
+const commitCache = new Map<string, Commit>();
 const FULL_ID = /^[0-9a-f]{40}([0-9a-f]{24})?$/;
 
 export async function readCommit(io: GitIo, sha: string, options: GitOptions): Promise<Commit> {
-  const before = known.get(sha);
+  const before = commitCache.get(sha);
   if (before !== undefined) return remember(sha, before);
   const args = ['cat-file', 'commit', sha];
   const done = await git(io, args, options);
-  if (done.code !== 0) throw failure(args, options, done);
+  if (done.code !== 0) throw gitFailure(args, options, done);
   const commit = parse(done.out);
   return FULL_ID.test(sha) ? remember(sha, commit) : commit;
 }
 
 /** Builds a commit with the agent as its author and Skein as its committer. The same parts always give the same commit. */
-export function commitOf(parts: CommitParts): CommitText {
+export function buildCommit(parts: CommitParts): CommitText {
   const author = parts.author.replaceAll(/[<>\p{Cc}]/gu, '').trim() || 'agent';
   return {
     tree: parts.tree,
@@ -109,8 +109,8 @@ function parse(text: string): Commit {
 }
 
 function remember(sha: string, commit: Commit): Commit {
-  known.delete(sha);
-  known.set(sha, commit);
-  if (known.size > KNOWN_MAX) known.delete(known.keys().next().value!);
+  commitCache.delete(sha);
+  commitCache.set(sha, commit);
+  if (commitCache.size > CACHED_COMMITS_MAX) commitCache.delete(commitCache.keys().next().value!);
   return commit;
 }

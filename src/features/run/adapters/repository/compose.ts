@@ -6,10 +6,10 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { commitOf, readCommit, trailers, writeCommit } from './commits.ts';
+import { buildCommit, readCommit, trailers, writeCommit } from './commits.ts';
 import { type GitIo, type GitOptions, repositoryAt, runtimeDirectory } from './git.ts';
 import { mergeCommits, type Merged } from './merge-commits.ts';
-import { composedRef, runtimeGitOf } from './names.ts';
+import { composedRef, runtimeGitPath } from './names.ts';
 import { keepRef } from './refs.ts';
 import { mergeDisjoint } from './trees.ts';
 
@@ -30,7 +30,7 @@ export async function mergeTrees(
   // The real history may give a different merge base, and git before 2.40 cannot be given one. Merge stand-in commits that have
   // the right ancestry instead.
   const standIn = (tree: string, parent: string | null): Promise<string> =>
-    writeCommit(options.objects, commitOf({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
+    writeCommit(options.objects, buildCommit({ tree, parent, message: 'stand-in\n', author: 'agent', time: 0 }));
   const root = await standIn(from.tree, null);
   const [left, right] = await Promise.all([standIn(ours.tree, root), standIn(theirs.tree, root)]);
   return mergeCommits(io, options, left, right);
@@ -50,7 +50,7 @@ export async function runtimeGit(
   of: { readonly run: string; readonly repository: string },
 ): Promise<GitOptions & { readonly objects: string }> {
   const repository = await repositoryAt(io, of.repository);
-  const runtime = runtimeDirectory(runtimeGitOf(places, of.run), repository);
+  const runtime = runtimeDirectory(runtimeGitPath(places, of.run), repository);
   return { cwd: runtime, gitDir: runtime, objects: repository.objects };
 }
 
@@ -67,7 +67,7 @@ export async function commitTree(
   if (tree === onto.tree && payload.merge === undefined) return { ok: false, conflicts: [] };
   const commit = await writeCommit(
     repository.objects,
-    commitOf({
+    buildCommit({
       tree,
       parent: payload.onto,
       merged: payload.merge,

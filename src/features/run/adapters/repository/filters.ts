@@ -31,14 +31,14 @@ const POINTER_BYTES_MAX = 1024; // by the Git LFS specification
  * Variables that `git.ts` sets to isolate git from the user's repository and configuration. A filter needs both, so they are
  * unset for it.
  */
-const PRIVATE =
+const ISOLATION_VARIABLES =
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_CONFIG_GLOBAL GIT_CONFIG_SYSTEM GIT_CONFIG_PARAMETERS ' +
   'GIT_ATTR_NOSYSTEM GIT_LITERAL_PATHSPECS GIT_PREFIX';
 
 /** Cached config values. They cannot go stale, because a new `Repository` object is created when the config file changes. */
 const configured = new WeakMap<Repository, ReadonlyMap<string, string>>();
 
-export async function conversionsOf(io: GitIo, repository: Repository): Promise<Conversions> {
+export async function readConversions(io: GitIo, repository: Repository): Promise<Conversions> {
   let values = configured.get(repository);
   if (values === undefined) {
     const { out } = await git(io, ['config', '-z', '--get-regexp', KEYS], { cwd: repository.top, asUser: true });
@@ -53,22 +53,22 @@ export async function conversionsOf(io: GitIo, repository: Repository): Promise<
   for (const [name, { clean, smudge, process }] of drivers) if ((clean ?? smudge ?? process) === undefined) drivers.delete(name);
   const usual = join(process.env.XDG_CONFIG_HOME || join(homedir(), '.config'), 'git', 'attributes');
   const globalFile = resolve(repository.top, values.get('core.attributesfile')?.replace(/^~(?=\/)/, homedir()) ?? usual);
-  const global = textOf(globalFile);
-  const attributes = textOf(join(repository.commonDir, 'info', 'attributes'));
+  const global = readFileIfPresent(globalFile);
+  const attributes = readFileIfPresent(join(repository.commonDir, 'info', 'attributes'));
   const lineEndings = ['core.autocrlf', 'core.eol'].flatMap((key) => (values.has(key) ? [`${key}=${values.get(key)}`] : []));
   return {
     drivers,
     settings: [...lineEndings, ...(global === '' ? [] : [`core.attributesFile=${globalFile}`])],
     attributes,
-    assignsFilters: namesFilter(global) || namesFilter(attributes),
+    assignsFilters: mentionsFilter(global) || mentionsFilter(attributes),
     lfsStore: resolve(repository.commonDir, values.get('lfs.storage') || 'lfs'),
   };
 }
 
-export const namesFilter = (attributes: string): boolean => attributes.includes('filter=');
+export const mentionsFilter = (attributes: string): boolean => attributes.includes('filter=');
 
 /** Maps each path that has a filter to the filter's name, according to the `.gitattributes` files in `options.index`. */
-export async function filtersOf(io: GitIo, options: GitOptions, paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
+export async function filtersByPath(io: GitIo, options: GitOptions, paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
   const stdin = paths.map((path) => `${path}\0`).join('');
   const parts = (await gitOk(io, ['check-attr', '--cached', '--stdin', '-z', 'filter'], { ...options, stdin })).split('\0');
   const filters = new Map<string, string>();
@@ -92,7 +92,7 @@ export function withFilters(
     const driver = conversions.drivers.get(name) ?? {};
     const applies = (driver[direction] ?? driver.process) !== undefined;
     const required = direction === 'clean' && applies ? 'true' : (driver.required ?? 'false');
-    const commands = commandsOf(repository, driver).map(([part, command]) => `filter.${name}.${part}=${command}`);
+    const commands = filterCommands(repository, driver).map(([part, command]) => `filter.${name}.${part}=${command}`);
     return [...commands, `filter.${name}.required=${required}`];
   });
   const lfs = [`lfs.storage=${conversions.lfsStore}`, 'lfs.url=file:///dev/null', 'lfs.fetchinclude=', 'lfs.fetchexclude='];
@@ -103,28 +103,28 @@ export function withFilters(
 export function filterSections(repository: Repository, conversions: Conversions, names: Iterable<string>): string {
   return [...new Set(names)]
     .flatMap((name) => [
-      `[filter ${quoted(name)}]\n`,
-      ...commandsOf(repository, conversions.drivers.get(name) ?? {}).map(([part, command]) => `\t${part} = ${quoted(command)}\n`),
+      `[filter ${quoteGitValue(name)}]\n`,
+      ...filterCommands(repository, conversions.drivers.get(name) ?? {}).map(([part, command]) => `\t${part} = ${quoteGitValue(command)}\n`),
     ])
     .join('');
 }
 
 /** Returns an attributes line that sets the filter of exactly this path, or unsets it if `filter` is undefined. */
 export function attributeLine(path: string, filter: string | undefined): string {
-  return `${quoted(`/${path.replaceAll(/[\\*?[\]]/g, '\\$&')}`)} ${filter === undefined ? '!filter' : `filter=${filter}`}\n`;
+  return `${quoteGitValue(`/${path.replaceAll(/[\\*?[\]]/g, '\\$&')}`)} ${filter === undefined ? '!filter' : `filter=${filter}`}\n`;
 }
 
 /** Whether the file is, or begins like, a Git LFS pointer whose content is not in the local store. */
 export function lacksLfsContent(conversions: Conversions, filter: string, file: string): boolean {
   if (!isLfs(conversions.drivers.get(filter) ?? {})) return false;
-  const start = startOf(file);
+  const start = readFileStart(file);
   if (!start.startsWith(POINTER_START)) return false;
   const oid = POINTER.exec(start)?.[1];
   return oid === undefined || !existsSync(join(conversions.lfsStore, 'objects', oid.slice(0, 2), oid.slice(2, 4), oid));
 }
 
 /** Returns the error message, with a fix, for a filter that is assigned to files but not configured. */
-export function notConfigured(filter: string): string {
+export function unconfiguredFilterMessage(filter: string): string {
   const remedy =
     filter === 'lfs'
       ? 'run `git lfs install`'
@@ -136,12 +136,12 @@ export function notConfigured(filter: string): string {
 
 const isLfs = (driver: Driver): boolean => /\bgit[- ]lfs(?:\.exe)?["']? /.test(driver.process ?? driver.clean ?? '');
 
-function commandsOf(repository: Repository, driver: Driver): readonly (readonly [part: string, command: string])[] {
+function filterCommands(repository: Repository, driver: Driver): readonly (readonly [part: string, command: string])[] {
   const exports = ['GIT_CONFIG_GLOBAL', 'GIT_CONFIG_SYSTEM', 'GIT_CONFIG_NOSYSTEM'].flatMap((name) => {
     const value = process.env[name];
     return value === undefined ? [] : [`export ${name}=${singleQuoted(value)}; `];
   });
-  const enter = `cd ${singleQuoted(repository.top)} || exit; unset ${PRIVATE}; ${exports.join('')}`;
+  const enter = `cd ${singleQuoted(repository.top)} || exit; unset ${ISOLATION_VARIABLES}; ${exports.join('')}`;
   return (['clean', 'smudge', 'process'] as const).flatMap((part) => {
     const command = driver[part];
     if (command === undefined) return [];
@@ -153,13 +153,13 @@ function commandsOf(repository: Repository, driver: Driver): readonly (readonly 
 }
 
 /** Quotes a value for a git config or attributes file. */
-export const quoted = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
+export const quoteGitValue = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n')}"`;
 
-function textOf(path: string): string {
+function readFileIfPresent(path: string): string {
   return statSync(path, { throwIfNoEntry: false })?.isFile() === true ? readFileSync(path, 'utf8') : '';
 }
 
-function startOf(path: string): string {
+function readFileStart(path: string): string {
   if (!lstatSync(path).isFile()) return '';
   const file = openSync(path, 'r');
   try {

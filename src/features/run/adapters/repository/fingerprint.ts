@@ -29,7 +29,7 @@ const HEAD_LOG_MAX = 200; // more commits than a person makes during one attempt
  */
 const ORDINARY = /^(commit|merge|pull|rebase|cherry-pick|revert|am|checkout|switch)\b/;
 
-async function hashOf(path: string): Promise<string | null> {
+async function hashFile(path: string): Promise<string | null> {
   const file = await lstat(path).catch(() => null);
   if (file === null || file.isDirectory()) return null;
   const bytes = await readFile(path).catch(() => Buffer.from('unreadable'));
@@ -46,19 +46,19 @@ export async function fingerprint(io: GitIo, top: string): Promise<Fingerprint> 
     if (name !== '') refs[name] = symbolic === '' ? object : `ref: ${symbolic}`;
   }
   const files: Record<string, string> = {};
-  const note = async (name: string, path: string): Promise<void> => {
-    const hash = await hashOf(path);
+  const recordFile = async (name: string, path: string): Promise<void> => {
+    const hash = await hashFile(path);
     if (hash !== null) files[name] = hash;
   };
   const hookDirectories: [string, string][] = [['hooks', join(commonDir, 'hooks')]];
   if (hooksPath !== null) hookDirectories.push([hooksPath, isAbsolute(hooksPath) ? hooksPath : resolve(top, hooksPath)]);
   for (const [name, directory] of hookDirectories) {
-    for (const hook of await readdir(directory).catch(() => [])) await note(`${name}/${hook}`, join(directory, hook));
+    for (const hook of await readdir(directory).catch(() => [])) await recordFile(`${name}/${hook}`, join(directory, hook));
   }
   for (const name of ['config', 'info/exclude', 'info/attributes', 'objects/info/alternates', 'shallow']) {
-    await note(name, join(commonDir, name));
+    await recordFile(name, join(commonDir, name));
   }
-  await note('stash', join(commonDir, 'logs', 'refs', 'stash'));
+  await recordFile('stash', join(commonDir, 'logs', 'refs', 'stash'));
   const heads: Record<string, string> = {};
   const indexes: Record<string, string> = {};
   const headLog: string[] = [];
@@ -66,8 +66,8 @@ export async function fingerprint(io: GitIo, top: string): Promise<Fingerprint> 
   for (const name of ['.', ...linked]) {
     const directory = join(commonDir, name);
     heads[name] = (await readFile(join(directory, 'HEAD'), 'utf8').catch(() => '')).trim();
-    indexes[name] = (await hashOf(join(directory, 'index'))) ?? '';
-    await note(`${name}/config.worktree`, join(directory, 'config.worktree'));
+    indexes[name] = (await hashFile(join(directory, 'index'))) ?? '';
+    await recordFile(`${name}/config.worktree`, join(directory, 'config.worktree'));
     const log = await readFile(join(directory, 'logs', 'HEAD'), 'utf8').catch(() => '');
     headLog.push(...log.trimEnd().split('\n').slice(-HEAD_LOG_MAX));
   }
@@ -78,19 +78,19 @@ function differences(before: Readonly<Record<string, string>>, after: Readonly<R
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].filter((key) => before[key] !== after[key]).toSorted();
 }
 
-function ordinaryRef(before: Fingerprint, after: Fingerprint, ref: string): boolean {
+function isOrdinaryRefChange(before: Fingerprint, after: Fingerprint, ref: string): boolean {
   const checkedOut = [...Object.values(before.heads), ...Object.values(after.heads)].includes(`ref: ${ref}`);
   const now = after.refs[ref];
   if (!checkedOut || now === undefined) return false;
   return after.headLog.some((line) => {
-    const since = !before.headLog.includes(line);
-    return since && line.split(' ')[1] === now && ORDINARY.test(line.slice(line.indexOf('\t') + 1));
+    const isNew = !before.headLog.includes(line);
+    return isNew && line.split(' ')[1] === now && ORDINARY.test(line.slice(line.indexOf('\t') + 1));
   });
 }
 
-const verb = (was: string | undefined, is: string | undefined): string =>
+const describeChange = (was: string | undefined, is: string | undefined): string =>
   was === undefined ? 'was created' : is === undefined ? 'was deleted' : 'was changed';
-const where = (tree: string): string => (tree === '.' ? '' : ` of ${tree}`);
+const worktreeSuffix = (tree: string): string => (tree === '.' ? '' : ` of ${tree}`);
 
 /**
  * Lists the changes that the user's ordinary work does not explain. `ownRefs` are the prefixes of refs that Skein moves itself.
@@ -98,15 +98,15 @@ const where = (tree: string): string => (tree === '.' ? '' : ` of ${tree}`);
 export function compareFingerprints(before: Fingerprint, after: Fingerprint, ownRefs: readonly string[]): readonly string[] {
   const changes: string[] = [];
   for (const ref of differences(before.refs, after.refs)) {
-    if (ref === 'refs/stash' || ownRefs.some((own) => ref.startsWith(own)) || ordinaryRef(before, after, ref)) continue;
+    if (ref === 'refs/stash' || ownRefs.some((own) => ref.startsWith(own)) || isOrdinaryRefChange(before, after, ref)) continue;
     changes.push(
-      `${ref} ${verb(before.refs[ref], after.refs[ref])}: ${before.refs[ref] ?? 'nothing'} -> ${after.refs[ref] ?? 'nothing'}`,
+      `${ref} ${describeChange(before.refs[ref], after.refs[ref])}: ${before.refs[ref] ?? 'nothing'} -> ${after.refs[ref] ?? 'nothing'}`,
     );
   }
   const stash = before.refs['refs/stash'] !== after.refs['refs/stash'] || before.files['stash'] !== after.files['stash'];
-  if (stash) changes.push(`stash ${verb(before.refs['refs/stash'], after.refs['refs/stash'])}`);
+  if (stash) changes.push(`stash ${describeChange(before.refs['refs/stash'], after.refs['refs/stash'])}`);
   for (const file of differences(before.files, after.files)) {
-    if (file !== 'stash') changes.push(`${file} ${verb(before.files[file], after.files[file])}`);
+    if (file !== 'stash') changes.push(`${file} ${describeChange(before.files[file], after.files[file])}`);
   }
   return changes;
 }
@@ -115,11 +115,11 @@ export function compareFingerprints(before: Fingerprint, after: Fingerprint, own
 export function ordinaryChanges(before: Fingerprint, after: Fingerprint): readonly string[] {
   return [
     ...differences(before.heads, after.heads).map(
-      (name) => `HEAD${where(name)} moved: ${before.heads[name]} -> ${after.heads[name]}`,
+      (name) => `HEAD${worktreeSuffix(name)} moved: ${before.heads[name]} -> ${after.heads[name]}`,
     ),
-    ...differences(before.indexes, after.indexes).map((name) => `the index${where(name)} changed`),
+    ...differences(before.indexes, after.indexes).map((name) => `the index${worktreeSuffix(name)} changed`),
     ...differences(before.refs, after.refs)
-      .filter((ref) => ordinaryRef(before, after, ref))
+      .filter((ref) => isOrdinaryRefChange(before, after, ref))
       .map((ref) => `commits on ${ref}: ${before.refs[ref] ?? 'nothing'} -> ${after.refs[ref]}`),
   ];
 }

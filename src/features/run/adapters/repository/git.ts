@@ -55,7 +55,7 @@ export const GIT_NAME = 'Skein';
 export const GIT_EMAIL = 'skein@localhost';
 export const DURABLE: readonly string[] = ['core.fsync=committed,reference', 'core.fsyncMethod=batch'];
 
-const SAFE: readonly string[] = [
+const ISOLATION_SETTINGS: readonly string[] = [
   'core.hooksPath=/dev/null',
   'core.fsmonitor=false',
   'core.untrackedCache=false',
@@ -70,10 +70,10 @@ const SAFE: readonly string[] = [
 const NOT_AS_USER: readonly string[] = ['core.attributesFile=/dev/null', 'core.excludesFile=/dev/null'];
 
 /** Variables that point git at a repository, as they are set when Skein itself is started by a hook. */
-const LOCATING = /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
+const REPOSITORY_VARIABLES = /^GIT_(DIR|COMMON_DIR|WORK_TREE|INDEX_FILE|OBJECT_DIRECTORY|ALTERNATE_OBJECT_DIRECTORIES|PREFIX|NAMESPACE)$/;
 
 /** Returns this process's environment, minus the variables that match `without`. */
-export function userEnvironment(without: RegExp = LOCATING): Record<string, string> {
+export function userEnvironment(without: RegExp = REPOSITORY_VARIABLES): Record<string, string> {
   return Object.fromEntries(
     Object.entries(process.env).filter((entry): entry is [string, string] => entry[1] !== undefined && !without.test(entry[0])),
   );
@@ -116,7 +116,7 @@ function environment(options: GitOptions): Record<string, string> {
  * Runs git and returns the result regardless of the exit code. Throws `ActivityError` if git could not be started or was killed.
  */
 export async function git(io: GitIo, args: readonly string[], options: GitOptions): Promise<GitResult> {
-  const settings = [...SAFE, ...(options.asUser === true ? [] : NOT_AS_USER), ...(options.config ?? [])];
+  const settings = [...ISOLATION_SETTINGS, ...(options.asUser === true ? [] : NOT_AS_USER), ...(options.config ?? [])];
   const max = options.outputBytesMax ?? OUTPUT_BYTES_MAX;
   const done = await io.exec(['git', ...settings.flatMap((setting) => ['-c', setting]), ...args], {
     cwd: options.cwd,
@@ -145,11 +145,11 @@ export async function git(io: GitIo, args: readonly string[], options: GitOption
 /** Runs git and returns its output without the final newline. Throws unless it exits with 0. */
 export async function gitOk(io: GitIo, args: readonly string[], options: GitOptions): Promise<string> {
   const done = await git(io, args, options);
-  if (done.code !== 0 || done.outputLimit) throw failure(args, options, done);
+  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, options, done);
   return done.out.replace(/\n$/, '');
 }
 
-export function failure(args: readonly string[], options: GitOptions, done: GitResult): ActivityError {
+export function gitFailure(args: readonly string[], options: GitOptions, done: GitResult): ActivityError {
   const text = done.outputLimit ? 'its output exceeded the limit' : done.err.trim().slice(0, 2000);
   // Only lock contention is worth retrying, since other processes hold git's locks for milliseconds. Other errors would recur.
   const retryable = /\.lock'?: File exists|cannot lock ref/.test(text);
@@ -179,22 +179,22 @@ export interface Repository {
 /**
  * Caches repositories by root directory, since a run looks one up many times. An entry is valid until the `config` file changes.
  */
-const known = new Map<string, { readonly repository: Repository; readonly config: string }>();
+const repositoryCache = new Map<string, { readonly repository: Repository; readonly config: string }>();
 
-function configOf(commonDir: string): string {
+function configFileStamp(commonDir: string): string {
   const file = statSync(join(commonDir, 'config'), { throwIfNoEntry: false });
   return file === undefined ? '' : `${file.ino} ${file.size} ${file.ctimeMs}`;
 }
 
 /** Locates the repository that contains `cwd`, or returns git's error message. */
 export async function findRepository(io: GitIo, cwd: string): Promise<Repository | { readonly error: string }> {
-  const before = known.get(cwd);
-  if (before !== undefined && before.config === configOf(before.repository.commonDir)) return before.repository;
+  const before = repositoryCache.get(cwd);
+  if (before !== undefined && before.config === configFileStamp(before.repository.commonDir)) return before.repository;
   const flags = ['--show-toplevel', '--absolute-git-dir', '--git-common-dir', '--show-object-format'];
   const found = await git(io, ['rev-parse', '--path-format=absolute', ...flags, '--git-path', 'objects'], { cwd, asUser: true });
   if (found.code !== 0) return { error: found.err.trim() };
   const [top = '', gitDir = '', commonDir = '', format, objects = ''] = found.out.split('\n');
-  const config = configOf(commonDir);
+  const config = configFileStamp(commonDir);
   const pattern =
     '^core\\.(ignorecase|precomposeunicode|filemode|symlinks|hookspath|sharedrepository)$|^extensions\\.refstorage$';
   const settings = (await git(io, ['config', '--local', '--get-regexp', pattern], { cwd, gitDir })).out.split('\n');
@@ -209,7 +209,7 @@ export async function findRepository(io: GitIo, cwd: string): Promise<Repository
     plainRefs: !settings.some((line) => /^(core\.shared|extensions\.)/.test(line)),
     hooksPath: settings.findLast((line) => line.startsWith(hooks))?.slice(hooks.length) || null,
   };
-  if (config !== '') known.set(top, { repository, config });
+  if (config !== '') repositoryCache.set(top, { repository, config });
   return repository;
 }
 
@@ -267,12 +267,12 @@ export function makeGitDirectory(
  */
 export function runtimeDirectory(path: string, repository: Repository): string {
   if (existsSync(join(path, 'HEAD'))) return path;
-  const beside = `${path}.${randomUUID()}`;
-  makeGitDirectory(beside, repository, { head: 'ref: refs/heads/none', bare: true });
+  const temporary = `${path}.${randomUUID()}`;
+  makeGitDirectory(temporary, repository, { head: 'ref: refs/heads/none', bare: true });
   try {
-    renameSync(beside, path);
+    renameSync(temporary, path);
   } catch {
-    rmSync(beside, { recursive: true, force: true }); // another process created it first
+    rmSync(temporary, { recursive: true, force: true }); // another process created it first
   }
   return path;
 }

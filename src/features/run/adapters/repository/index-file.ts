@@ -7,7 +7,7 @@ export interface Entry {
   readonly mode: string;
   readonly sha: string;
   readonly path: string;
-  /** The file's ctime and inode when git wrote it, in the format of `stampOf`. */
+  /** The file's ctime and inode when git wrote it, in the format of `fileStamp`. */
   readonly stamp: string;
 }
 
@@ -67,7 +67,7 @@ class IndexEntry implements Entry {
  * Formats a file's ctime and inode for comparison with an index entry. Returns null on a file system with whole-second
  * timestamps, where an equal stamp would not prove that the file is unmodified.
  */
-export function stampOf({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly ino: bigint }): string | null {
+export function fileStamp({ ctimeNs, ino }: { readonly ctimeNs: bigint; readonly ino: bigint }): string | null {
   const nanoseconds = ctimeNs % 1_000_000_000n;
   return nanoseconds === 0n ? null : `${ctimeNs / 1_000_000_000n} ${nanoseconds} ${BigInt.asUintN(32, ino)}`;
 }

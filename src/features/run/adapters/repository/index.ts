@@ -4,25 +4,25 @@
  */
 export {
   bundleRefs,
-  checkedOutAmong,
+  findCheckedOutRef,
   isOwnRef,
-  noteUnder,
-  notedUnder,
+  writeRefText,
+  readRefText,
   ownRefs,
   type Refs,
-  RESTORING,
+  RESTORING_REF,
   setOwnRefs,
   unbundle,
 } from './bundle.ts';
-export { claimedRuns, emptyClaim, workingTrees } from './claims.ts';
-export { commitOf, writeCommit } from './commits.ts';
+export { claimedRuns, emptyRunClaimTime, workingTrees } from './claims.ts';
+export { buildCommit, writeCommit } from './commits.ts';
 export { commitTree, composeActivity, mergeTrees, runtimeGit } from './compose.ts';
 export { resolveConflicts } from './resolve.ts';
-export { filesOf } from './trees.ts';
+export { listTreeFiles } from './trees.ts';
 export { compareFingerprints, type Fingerprint, fingerprint, ordinaryChanges } from './fingerprint.ts';
 export type { GitIo } from './git.ts';
 export { LAND_STEPS, landActivity, type Landing, type LandOptions, type LandStep, recoverLandings } from './landing.ts';
-export { attemptDirectory, baseRef, branchOf, changeRef, composedRef, taskSlug } from './names.ts';
+export { attemptDirectory, baseRef, runBranchRef, changeRef, composedRef, taskSlug } from './names.ts';
 export { applyCommitRules } from './commit-rules.ts';
 export { unlandedCommits } from './landed.ts';
 export { applyLand, type LandPlan, type LandRefusal, planLand } from './onto.ts';
@@ -35,10 +35,10 @@ export {
   openRepository,
   type OpenRepository,
 } from './open.ts';
-export { collect, diffOf, matchesAny, takeActivity } from './take.ts';
-export { baseIndexOf, discardActivity, workspaceActivity, type WorkspaceOptions } from './workspace.ts';
+export { collectTree, diffTrees, matchesAny, takeActivity } from './take.ts';
+export { baseIndexPath, discardActivity, workspaceActivity, type WorkspaceOptions } from './workspace.ts';
 export { type CheckOut, checkOutTree } from './checkout.ts';
 export { removeRun } from './remove.ts';
-export { packOf, takePack, tipsOf } from './packs.ts';
+export { createPack, importPack, listTips } from './packs.ts';
 export { readTree, type ReadTree } from './read-tree.ts';
 export { readDiffs } from './read-diffs.ts';

@@ -1,7 +1,7 @@
 /** Recognises a run's commits on the user's branches, even after they were rebased, signed, reworded or squashed. */
 import { type GitIo, repositoryAt } from './git.ts';
-import { keysIn, landingOf, type Logged, logOf } from './landing.ts';
-import { baseRef, branchOf } from './names.ts';
+import { parseLandingKeys, parseLanding, type LoggedCommit, readLog } from './landing.ts';
+import { baseRef, runBranchRef } from './names.ts';
 import { readRef } from './refs.ts';
 import type { LandedCommit } from './transplant.ts';
 
@@ -9,36 +9,36 @@ import type { LandedCommit } from './transplant.ts';
 export class RunHistory {
   readonly tip: string;
   /** Oldest first. */
-  readonly commits: readonly Logged[];
+  readonly commits: readonly LoggedCommit[];
   /** The commits that tasks created. */
   readonly landings: readonly LandedCommit[];
   /** Null if the ref that marks the run's base is gone. */
   readonly base: string | null;
   /** Lists the commits of other branches since the run's base. */
-  readonly since: (...heads: readonly string[]) => Promise<readonly Logged[]>;
+  readonly since: (...heads: readonly string[]) => Promise<readonly LoggedCommit[]>;
 
   /** Returns null if the run has no branch. */
   static async read(io: GitIo, top: string, run: string): Promise<RunHistory | null> {
     const repository = await repositoryAt(io, top);
-    const [tip, base] = [await readRef(io, repository, branchOf(run)), await readRef(io, repository, baseRef(run))];
+    const [tip, base] = [await readRef(io, repository, runBranchRef(run)), await readRef(io, repository, baseRef(run))];
     if (tip === null) return null;
-    const since: RunHistory['since'] = (...range) => logOf(io, repository, [...range, ...(base === null ? [] : [`^${base}`])]);
+    const since: RunHistory['since'] = (...range) => readLog(io, repository, [...range, ...(base === null ? [] : [`^${base}`])]);
     return new RunHistory(tip, base, await since('--first-parent', tip), since);
   }
 
-  private constructor(tip: string, base: string | null, commits: readonly Logged[], since: RunHistory['since']) {
+  private constructor(tip: string, base: string | null, commits: readonly LoggedCommit[], since: RunHistory['since']) {
     [this.tip, this.base, this.commits, this.since] = [tip, base, commits, since];
-    this.landings = commits.flatMap((commit) => landingOf(commit).map(({ task }) => ({ ...commit, task })));
+    this.landings = commits.flatMap((commit) => parseLanding(commit).map(({ task }) => ({ ...commit, task })));
   }
 }
 
 /** Returns a test of whether any of `commits` was derived from a given commit of a run, judging by its Skein trailers. */
-export function madeFrom(commits: readonly Logged[]): (original: Logged) => boolean {
-  const byKey = new Map<string, Logged[]>();
-  for (const commit of commits) for (const key of keysIn(commit.message)) byKey.set(key, [...(byKey.get(key) ?? []), commit]);
+export function derivedCommitMatcher(commits: readonly LoggedCommit[]): (original: LoggedCommit) => boolean {
+  const byKey = new Map<string, LoggedCommit[]>();
+  for (const commit of commits) for (const key of parseLandingKeys(commit.message)) byKey.set(key, [...(byKey.get(key) ?? []), commit]);
   // Run numbers and task ids repeat between clones, so the author date or the subject has to match as well.
   return ({ message, authored }) =>
-    (byKey.get(keysIn(message).at(-1) ?? '') ?? []).some(
+    (byKey.get(parseLandingKeys(message).at(-1) ?? '') ?? []).some(
       (commit) => commit.authored === authored || commit.message.includes(message.split('\n', 1)[0]!),
     );
 }
@@ -46,13 +46,13 @@ export function madeFrom(commits: readonly Logged[]): (original: Logged) => bool
 /** Counts the commits on the run's branch that no other branch contains, either as they are or in rewritten form. */
 export async function unlandedCommits(io: GitIo, top: string, run: string): Promise<number> {
   const repository = await repositoryAt(io, top);
-  const tip = await readRef(io, repository, branchOf(run));
+  const tip = await readRef(io, repository, runBranchRef(run));
   if (tip === null) return 0;
-  const own = await logOf(io, repository, ['--no-merges', tip, '--not', `--exclude=skein/${run}`, '--branches', '--remotes']);
+  const own = await readLog(io, repository, ['--no-merges', tip, '--not', `--exclude=skein/${run}`, '--branches', '--remotes']);
   if (own.length === 0) return 0;
   const base = (await readRef(io, repository, baseRef(run))) ?? tip;
-  const isHeld = madeFrom(
-    await logOf(io, repository, ['--grep=Skein-Task: ', '--exclude=skein/*', '--branches', '--remotes', `^${base}`]),
+  const isLanded = derivedCommitMatcher(
+    await readLog(io, repository, ['--grep=Skein-Task: ', '--exclude=skein/*', '--branches', '--remotes', `^${base}`]),
   );
-  return own.filter((commit) => !isHeld(commit)).length;
+  return own.filter((commit) => !isLanded(commit)).length;
 }

@@ -1,7 +1,7 @@
 /** Merges two commits according to their history, as `git merge` does, but without a working tree. */
 import type { work } from '../../../../core/contracts/index.ts';
-import { commitOf, readCommit, writeCommit } from './commits.ts';
-import { DURABLE, failure, git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
+import { buildCommit, readCommit, writeCommit } from './commits.ts';
+import { DURABLE, gitFailure, git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
 import { resolveConflicts } from './resolve.ts';
 
 export type ObjectOptions = GitOptions & { readonly objects: string };
@@ -16,7 +16,7 @@ const CONFLICTS_LISTED = 50;
  * Returns git options for the user's object store. For callers outside the run's host, whose own git directory is removed when
  * the run ends.
  */
-export async function objectsOf(io: GitIo, top: string): Promise<ObjectOptions> {
+export async function objectStoreOptions(io: GitIo, top: string): Promise<ObjectOptions> {
   const { commonDir, objects } = await repositoryAt(io, top);
   return { cwd: commonDir, gitDir: commonDir, objects };
 }
@@ -27,7 +27,7 @@ export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: stri
   const merged = await git(io, args, { ...options, config: DURABLE });
   const [tree = '', ...paths] = merged.out.split('\0').filter((part) => part !== '');
   if (merged.code === 0) return { ok: true, tree };
-  if (merged.code !== 1 || tree === '') throw failure(args, options, merged);
+  if (merged.code !== 1 || tree === '') throw gitFailure(args, options, merged);
   return { ok: false, conflicts: [...new Set(paths)], tree };
 }
 
@@ -35,7 +35,7 @@ export async function mergeCommits(io: GitIo, options: ObjectOptions, ours: stri
 export async function mergeBase(io: GitIo, options: GitOptions, one: string, other: string): Promise<string | null> {
   const args = ['merge-base', one, other];
   const found = await git(io, args, options);
-  if (found.code > 1) throw failure(args, options, found);
+  if (found.code > 1) throw gitFailure(args, options, found);
   return found.code === 0 ? found.out.trim() : null;
 }
 
@@ -54,7 +54,7 @@ export async function startMerge(io: GitIo, options: ObjectOptions, onto: string
   const theirs = merged.ok ? null : await resolveConflicts(io, options, sides, 'theirs');
   const { time } = await readCommit(io, onto, options);
   const write = (tree: string, [parent, second]: readonly string[], message: string): Promise<string> =>
-    writeCommit(options.objects, commitOf({ tree, parent: parent!, merged: second, message, author: 'Skein', time }));
+    writeCommit(options.objects, buildCommit({ tree, parent: parent!, merged: second, message, author: 'Skein', time }));
   const base = await write(theirs ?? merged.tree, [onto, commit], `Merge ${commit}, taking its side of any conflict\n`);
   const start = await write(merged.tree, [base], 'Mark the conflicts\n');
   return { onto, base, start, conflicts: conflicts.slice(0, CONFLICTS_LISTED), conflictsTotal: conflicts.length };

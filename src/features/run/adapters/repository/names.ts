@@ -33,9 +33,9 @@ export function attemptDirectory(places: Places, run: string, task: string, fenc
   return join(places.workspaces(run), `${taskSlug(task)}-${fence}`);
 }
 
-export const runtimeGitOf = (places: Places, run: string): string => join(places.workspaces(run), 'runtime.git');
+export const runtimeGitPath = (places: Places, run: string): string => join(places.workspaces(run), 'runtime.git');
 export const changeRef = (run: string, task: string, fence: number): string => `refs/skein/${run}/${taskSlug(task)}/${fence}`;
 export const composedRef = (run: string, task: string, fence: number): string => `${changeRef(run, task, fence)}-composed`;
 /** The ref that claims a run's number and points to its base commit. */
 export const baseRef = (run: string): string => `refs/skein/base/${run}`;
-export const branchOf = (run: string): string => `refs/heads/skein/${run}`;
+export const runBranchRef = (run: string): string => `refs/heads/skein/${run}`;

@@ -5,7 +5,7 @@
 import { type BigIntStats, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type GitIo, gitOk } from './git.ts';
-import { statOf } from './sift.ts';
+import { tryLstat } from './sift.ts';
 
 export interface Move {
   /** Every path that differs between the two commits. */
@@ -30,13 +30,13 @@ export async function inspectMove(io: GitIo, top: string, from: string, to: stri
   // obstacle.
   const removed = new Set(
     changes.flatMap(({ path, after }) => {
-      const file = after === ABSENT ? statOf(join(top, path)) : undefined;
-      return file ? [identityOf(file)] : [];
+      const file = after === ABSENT ? tryLstat(join(top, path)) : undefined;
+      return file ? [inodeKey(file)] : [];
     }),
   );
   const obstacles = changes.flatMap(({ path, before, after }) => {
     const isCreated = after !== ABSENT && before !== after && (before === ABSENT || before === SUBMODULE);
-    return isCreated ? inTheWayOf(top, path, after === SUBMODULE, removed) : [];
+    return isCreated ? findObstacles(top, path, after === SUBMODULE, removed) : [];
   });
   return { paths: changes.map(({ path }) => path), obstacles: [...new Set(obstacles)] };
 }
@@ -44,22 +44,22 @@ export async function inspectMove(io: GitIo, top: string, from: string, to: stri
 /** The paths of `edited` that equal one of `moved`, lie inside one, or contain one. */
 export function overlapping(edited: readonly string[], moved: readonly string[]): string[] {
   const exact = new Set(moved);
-  const withParents = new Set(moved.flatMap(prefixesOf));
-  return edited.filter((path) => withParents.has(path) || prefixesOf(path).some((prefix) => exact.has(prefix)));
+  const withParents = new Set(moved.flatMap(pathPrefixes));
+  return edited.filter((path) => withParents.has(path) || pathPrefixes(path).some((prefix) => exact.has(prefix)));
 }
 
-const identityOf = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`;
+const inodeKey = ({ dev, ino }: BigIntStats): string => `${dev}:${ino}`;
 
 /** `a/b/c` gives `a`, `a/b` and `a/b/c`. */
-function prefixesOf(path: string): string[] {
+function pathPrefixes(path: string): string[] {
   return path.split('/').map((_, at, names) => names.slice(0, at + 1).join('/'));
 }
 
-function inTheWayOf(top: string, path: string, isSubmodule: boolean, removed: ReadonlySet<string>): string[] {
-  for (const prefix of prefixesOf(path)) {
-    const file = statOf(join(top, prefix));
+function findObstacles(top: string, path: string, isSubmodule: boolean, removed: ReadonlySet<string>): string[] {
+  for (const prefix of pathPrefixes(path)) {
+    const file = tryLstat(join(top, prefix));
     if (!file) return [];
-    if (!file.isDirectory()) return removed.has(identityOf(file)) ? [] : [prefix];
+    if (!file.isDirectory()) return removed.has(inodeKey(file)) ? [] : [prefix];
   }
   // The path is a directory. Git keeps it if the new entry is a submodule, but deletes it if the new entry is a file.
   const survivor = isSubmodule ? null : firstFileIn(top, path, removed);
@@ -75,11 +75,11 @@ function firstFileIn(top: string, directory: string, removed: ReadonlySet<string
   }
   for (const name of names) {
     const path = `${directory}/${name}`;
-    const file = statOf(join(top, path));
+    const file = tryLstat(join(top, path));
     if (file?.isDirectory() === true) {
       const found = firstFileIn(top, path, removed);
       if (found !== null) return found;
-    } else if (!file || !removed.has(identityOf(file))) return path;
+    } else if (!file || !removed.has(inodeKey(file))) return path;
   }
   return null;
 }

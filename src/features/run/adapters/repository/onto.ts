@@ -5,9 +5,9 @@
  */
 import { readCommit } from './commits.ts';
 import { git, type GitIo, gitOk, repositoryAt } from './git.ts';
-import { madeFrom, RunHistory } from './landed.ts';
+import { derivedCommitMatcher, RunHistory } from './landed.ts';
 import { mergeBase } from './merge-commits.ts';
-import { branchOf } from './names.ts';
+import { runBranchRef } from './names.ts';
 import { inspectMove, overlapping } from './obstacles.ts';
 import { type Blocked, type Rebase, Transplant } from './transplant.ts';
 
@@ -41,7 +41,7 @@ export interface LandRefusal {
 }
 
 const PATHS_MAX = 20;
-const no = (reason: LandRefusal['reason'], message: string, todo: string, paths: readonly string[] = []): LandRefusal => ({
+const refuse = (reason: LandRefusal['reason'], message: string, todo: string, paths: readonly string[] = []): LandRefusal => ({
   ok: false,
   reason,
   message,
@@ -49,13 +49,13 @@ const no = (reason: LandRefusal['reason'], message: string, todo: string, paths:
   paths: paths.slice(0, PATHS_MAX),
 });
 
-interface Place {
+interface WorkingTreeState {
   readonly branch: string | null;
   readonly head: string;
   readonly changed: readonly string[];
 }
 
-async function placeOf(io: GitIo, top: string): Promise<Place> {
+async function readWorkingTreeState(io: GitIo, top: string): Promise<WorkingTreeState> {
   const asUser = { cwd: top, asUser: true };
   const [symbolic, head, status] = await Promise.all([
     git(io, ['symbolic-ref', '--quiet', 'HEAD'], asUser),
@@ -77,11 +77,11 @@ export async function planLand(
   const repository = await repositoryAt(io, top);
   const history = await RunHistory.read(io, top, run);
   if (history === null)
-    return no('no-run', `run ${run} has no branch ${branchOf(run)}`, '`skein runs` lists the runs of this repository');
-  const { branch, head, changed } = await placeOf(io, top);
+    return refuse('no-run', `run ${run} has no branch ${runBranchRef(run)}`, '`skein runs` lists the runs of this repository');
+  const { branch, head, changed } = await readWorkingTreeState(io, top);
   const short = `skein/${run}`;
   if (branch === null) {
-    return no(
+    return refuse(
       'detached',
       `HEAD is detached at ${head.slice(0, 12)}: there is no branch to land on`,
       `git switch <branch>; landing would put the commits of ${short} on it`,
@@ -90,28 +90,28 @@ export async function planLand(
   const { tip, base, landings } = history;
   const missing = (tasks ?? []).filter((task) => !landings.some((one) => one.task === task));
   if (missing.length > 0)
-    return no('unknown-task', `not landed in run ${run}: ${missing.join(', ')}`, `git log ${short} shows what has landed`);
+    return refuse('unknown-task', `not landed in run ${run}: ${missing.join(', ')}`, `git log ${short} shows what has landed`);
   // Find the run's commits that the branch already contains, either fast-forwarded or rewritten by an earlier `skein land`.
-  const here = await history.since(head);
-  const isHere = madeFrom(here);
-  const ids = new Set([...landings, ...here].map(({ commit }) => commit));
+  const branchCommits = await history.since(head);
+  const isOnBranch = derivedCommitMatcher(branchCommits);
+  const ids = new Set([...landings, ...branchCommits].map(({ commit }) => commit));
   let foreign = base === null ? 0 : history.commits.filter(({ commit }) => !ids.has(commit)).length;
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir, objects: repository.objects };
   let onto = head;
   const commits: { task: string; was: string; commit: string }[] = [];
   const conflicts = new Map<string, Blocked>();
   const isNamed = (task: string): boolean => tasks?.includes(task) ?? true;
-  const leftOut = landings.filter((one) => !isNamed(one.task) && !isHere(one));
+  const leftOut = landings.filter((one) => !isNamed(one.task) && !isOnBranch(one));
   const upstream = (await mergeBase(io, inside, tip, head)) === null ? null : head;
   const transplant = new Transplant(io, inside, { tip, upstream, leftOut, rebase });
   for (const one of landings) {
-    if (!isNamed(one.task) || isHere(one)) continue;
+    if (!isNamed(one.task) || isOnBranch(one)) continue;
     const [parent, merged] = (await readCommit(io, one.commit, inside)).parents;
     const made = parent === onto ? { ok: true as const, commit: one.commit } : await transplant.pick(one.commit, onto);
     if (!made.ok) {
       if (made.failure !== undefined && conflicts.size === 0) {
         const message = `the derived files of ${one.task} cannot be regenerated on ${branch}: ${made.failure}`;
-        return no('regeneration', message, `repair the command, or ${await manualMerge(io, top, head, short)}`);
+        return refuse('regeneration', message, `repair the command, or ${await manualMergeAdvice(io, top, head, short)}`);
       }
       conflicts.set(one.task, made);
       continue;
@@ -127,10 +127,10 @@ export async function planLand(
     const [task, { conflicts: paths, merge }] = conflict;
     const message = `${task} conflicts with ${branch} in ${paths.slice(0, 5).join(', ')}`;
     const others = [...new Set(commits.map((one) => one.task))].filter((other) => !conflicts.has(other));
-    const refusal = no('conflict', message, await manualMerge(io, top, head, short), paths);
+    const refusal = refuse('conflict', message, await manualMergeAdvice(io, top, head, short), paths);
     return { ...refusal, merge, tasks: { conflicting: [...conflicts.keys()], others } };
   }
-  const endangered = commits.length === 0 ? null : await endangeredWork(io, top, { from: head, to: onto }, changed);
+  const endangered = commits.length === 0 ? null : await checkUncommittedWork(io, top, { from: head, to: onto }, changed);
   if (endangered !== null) return endangered;
   const { tree } = await readCommit(io, onto, inside);
   const kind = commits.length === 0 ? 'nothing' : commits.every((one) => one.was === one.commit) ? 'fastForward' : 'rebase';
@@ -138,7 +138,7 @@ export async function planLand(
 }
 
 /** Returns a refusal if the move would overwrite uncommitted work, else null. `edited` lists the tracked files with edits. */
-async function endangeredWork(
+async function checkUncommittedWork(
   io: GitIo,
   top: string,
   { from, to }: Pick<LandPlan, 'from' | 'to'>,
@@ -147,25 +147,25 @@ async function endangeredWork(
   const { paths, obstacles } = await inspectMove(io, top, from, to);
   const edits = overlapping(edited, paths);
   if (edits.length > 0) {
-    const message = `uncommitted changes in ${top} touch files that the run changes: ${listed(edits)}`;
-    return no('dirty', message, 'commit or stash those files and run `skein land` again; other edits can stay', edits);
+    const message = `uncommitted changes in ${top} touch files that the run changes: ${formatPaths(edits)}`;
+    return refuse('dirty', message, 'commit or stash those files and run `skein land` again; other edits can stay', edits);
   }
   if (obstacles.length === 0) return null;
-  const message = `landing would overwrite untracked or ignored files in ${top}: ${listed(obstacles)}`;
-  return no('dirty', message, 'move those files away and run `skein land` again', obstacles);
+  const message = `landing would overwrite untracked or ignored files in ${top}: ${formatPaths(obstacles)}`;
+  return refuse('dirty', message, 'move those files away and run `skein land` again', obstacles);
 }
 
 /**
  * Returns advice for merging by hand. A non-fast-forward merge always overwrites ignored files, so the advice names those at
  * risk.
  */
-async function manualMerge(io: GitIo, top: string, head: string, branch: string): Promise<string> {
+async function manualMergeAdvice(io: GitIo, top: string, head: string, branch: string): Promise<string> {
   const { obstacles } = await inspectMove(io, top, head, `refs/heads/${branch}`);
-  const first = obstacles.length === 0 ? '' : `move ${listed(obstacles)} away, which a merge would overwrite, then `;
+  const first = obstacles.length === 0 ? '' : `move ${formatPaths(obstacles)} away, which a merge would overwrite, then `;
   return `${first}merge ${branch} manually: git merge ${branch}`;
 }
 
-function listed(paths: readonly string[]): string {
+function formatPaths(paths: readonly string[]): string {
   return `${paths.slice(0, PATHS_MAX).join(', ')}${paths.length > PATHS_MAX ? ` and ${paths.length - PATHS_MAX} more` : ''}`;
 }
 
@@ -175,18 +175,18 @@ export async function applyLand(
   top: string,
   plan: LandPlan,
 ): Promise<{ readonly ok: true; readonly head: string } | LandRefusal> {
-  const { branch, head, changed } = await placeOf(io, top);
+  const { branch, head, changed } = await readWorkingTreeState(io, top);
   if (branch === plan.branch && head === plan.to) return { ok: true, head };
   if (branch !== plan.branch || head !== plan.from) {
-    return no('moved', `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
+    return refuse('moved', `${plan.branch} has moved since it was checked (${plan.from.slice(0, 12)})`, 'run `skein land` again');
   }
-  const endangered = await endangeredWork(io, top, plan, changed);
+  const endangered = await checkUncommittedWork(io, top, plan, changed);
   if (endangered !== null) return endangered;
   const flags = ['--ff-only', '--no-overwrite-ignore', '--no-autostash', '--no-verify-signatures', '--no-stat', '--quiet'];
   const done = await git(io, ['merge', ...flags, plan.to], { cwd: top, asUser: true });
   if (done.code === 0) return { ok: true, head: plan.to };
   const paths = done.err.split('\n').flatMap((line) => (line.startsWith('\t') ? [line.trim()] : []));
-  return no(
+  return refuse(
     'dirty',
     `git could not update ${plan.branch}: ${done.err.trim().split('\n')[0]}`,
     `${paths.length > 0 ? 'move the named files away' : 'resolve what `git status` reports'} and run \`skein land\` again`,

@@ -5,10 +5,10 @@
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
-import { makeHome } from '../../../../runtime/embedded/home.ts';
-import { conversionsOf, notConfigured } from './filters.ts';
+import { createStateDirectory } from '../../../../runtime/embedded/home.ts';
+import { readConversions, unconfiguredFilterMessage } from './filters.ts';
 import { findRepository, git, type GitIo, repositoryAt, type Repository } from './git.ts';
-import { baseRef, branchOf } from './names.ts';
+import { baseRef, runBranchRef } from './names.ts';
 import { moveRef, readRef } from './refs.ts';
 
 export interface OpenRepository {
@@ -37,8 +37,8 @@ export interface NoRepository {
 
 const GIT_MIN: readonly [number, number] = [2, 38]; // the first version with `merge-tree --write-tree`
 const DIRTY_SAMPLE = 5;
-const FETCHED = '; checks get those that you have initialised. If a check needs others, fetch them with `setup:` in skein.yaml';
-const no = (message: string, todo: string): NoRepository => ({ ok: false, code: 4, message, todo });
+const SUBMODULE_ADVICE = '; checks get those that you have initialised. If a check needs others, fetch them with `setup:` in skein.yaml';
+const repositoryError = (message: string, todo: string): NoRepository => ({ ok: false, code: 4, message, todo });
 
 /** Returns the output of `git version`, or an error if git is missing or too old. */
 export async function gitVersion(
@@ -50,11 +50,11 @@ export async function gitVersion(
     version = (await git(io, ['version'], { cwd })).out.trim();
   } catch (error) {
     if (!(error instanceof ActivityError)) throw error;
-    return no('git was not found on PATH', `install git ${GIT_MIN.join('.')} or newer`);
+    return repositoryError('git was not found on PATH', `install git ${GIT_MIN.join('.')} or newer`);
   }
   const [, major = 0, minor = 0] = (/(\d+)\.(\d+)/.exec(version) ?? []).map(Number);
   if (major < GIT_MIN[0] || (major === GIT_MIN[0] && minor < GIT_MIN[1])) {
-    return no(`${version} is too old`, `install git ${GIT_MIN.join('.')} or newer (needed: merge-tree --write-tree)`);
+    return repositoryError(`${version} is too old`, `install git ${GIT_MIN.join('.')} or newer (needed: merge-tree --write-tree)`);
   }
   return { ok: true, version };
 }
@@ -62,7 +62,7 @@ export async function gitVersion(
 /** Only locates the repository. Use `openRepository` to get its status as well, which has to examine every file. */
 export async function locateRepository(io: GitIo, cwd: string): Promise<(Repository & { readonly ok: true }) | NoRepository> {
   const there = await stat(cwd).catch(() => null);
-  if (there?.isDirectory() !== true) return no(`${cwd} is not a directory`, 'change into a git repository and try again');
+  if (there?.isDirectory() !== true) return repositoryError(`${cwd} is not a directory`, 'change into a git repository and try again');
   const usable = await gitVersion(io, cwd);
   if (!usable.ok) return usable;
   const repository = await findRepository(io, cwd);
@@ -82,8 +82,8 @@ export async function openRepository(
   if (!found.ok) return found;
   const { top, gitDir, commonDir, objectFormat } = found;
   const asUser = { cwd: top, asUser: true };
-  const start = base === undefined ? 'HEAD' : await commitNamed(io, top, base.commit);
-  if (start === null) return no(`${top} has no commit ${base!.commit}`, 'fetch it first');
+  const start = base === undefined ? 'HEAD' : await resolveCommit(io, top, base.commit);
+  if (start === null) return repositoryError(`${top} has no commit ${base!.commit}`, 'fetch it first');
   const [head, status, config, shallow] = await Promise.all([
     // A literal `skein` would be expanded to `skein/*`.
     git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser),
@@ -100,17 +100,17 @@ export async function openRepository(
       () => false,
     ),
   ]);
-  const [sha = '', headTree = '', inTheWay = ''] = head.out.trim().split('\n');
-  if (inTheWay !== '') {
-    return no(
+  const [sha = '', headTree = '', conflictingBranch = ''] = head.out.trim().split('\n');
+  if (conflictingBranch !== '') {
+    return repositoryError(
       'a branch named skein conflicts with the run branches skein/<run>',
       'rename it: `git branch -m skein <other name>`',
     );
   }
-  if (head.code !== 0) return no(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
+  if (head.code !== 0) return repositoryError(`${top} has no commits`, 'commit something first: `git add -A && git commit -m "first commit"`');
   const lines = status.out.split('\0').filter((line) => line !== '');
   const name = lines.find((line) => line.startsWith('# branch.head '))?.slice(14) ?? '(detached)';
-  const changes = lines.filter((line) => !line.startsWith('#')).map(pathOfStatus);
+  const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
   const listing = await git(io, ['ls-tree', '-r', '-z', sha], { cwd: top, gitDir });
   const entries = listing.out.split('\0');
   const submodules = entries.filter((entry) => entry.startsWith('160000 ')).map((entry) => entry.slice(entry.indexOf('\t') + 1));
@@ -124,7 +124,7 @@ export async function openRepository(
       `the run starts from HEAD: ${changes.length === 1 ? `1 uncommitted path (${some}) is` : `${changes.length} uncommitted paths (${some}) are`} not visible to agents`,
     );
   if (submodules.length > 0)
-    notes.push(`submodules are left empty in workspaces: ${submodules.slice(0, DIRTY_SAMPLE).join(', ')}${FETCHED}`);
+    notes.push(`submodules are left empty in workspaces: ${submodules.slice(0, DIRTY_SAMPLE).join(', ')}${SUBMODULE_ADVICE}`);
   notes.push(...filters.notes);
   if (sparse) notes.push('this checkout is sparse; workspaces hold the full tree');
   if (partial) notes.push('this is a partial clone: an object that was not fetched yet fails the attempt that needs it');
@@ -146,7 +146,7 @@ export async function openRepository(
 }
 
 /** Resolves a revision such as `origin/main` to a commit id, or null. */
-export async function commitNamed(io: GitIo, top: string, revision: string): Promise<string | null> {
+export async function resolveCommit(io: GitIo, top: string, revision: string): Promise<string | null> {
   if (revision.includes('\0')) return null;
   const args = ['rev-parse', '--verify', '--quiet', '--end-of-options', `${revision}^{commit}`];
   return /^([0-9a-f]+)\n$/.exec((await git(io, args, { cwd: top, asUser: true })).out)?.[1] ?? null;
@@ -167,9 +167,9 @@ async function filterNotes(
   const { out } = await git(io, ['cat-file', '--batch'], { cwd: top, gitDir, stdin: blobs.join('') });
   const names = new Set([...out.matchAll(/^[^#\n].*\sfilter=(\S+)/gm)].map(([, name]) => name!));
   if (names.size === 0) return { lfs: false, notes: [] };
-  const { drivers } = await conversionsOf(io, repository);
+  const { drivers } = await readConversions(io, repository);
   const notes = [...names].flatMap((name) => {
-    if (!drivers.has(name)) return [`changes to files with a git filter are rejected: ${notConfigured(name)}`];
+    if (!drivers.has(name)) return [`changes to files with a git filter are rejected: ${unconfiguredFilterMessage(name)}`];
     return name === 'lfs'
       ? ['git-lfs files come from the local store; those that `git lfs pull` has not fetched stay pointers']
       : [];
@@ -181,25 +181,25 @@ async function filterNotes(
  * Extracts the path from a porcelain v2 status line: `1 .M N... 100644 100644 100644 <sha> <sha> path`, `u <9 fields> path` or
  * `? path`.
  */
-function pathOfStatus(line: string): string {
+function parseStatusPath(line: string): string {
   const fields = line.startsWith('1') ? 8 : line.startsWith('u') ? 10 : 1;
   return line.split(' ').slice(fields).join(' ');
 }
 
 function noRepository(error: string, cwd: string): NoRepository {
   if (error.includes('must be run in a work tree')) {
-    return no(`${cwd} is a bare repository or inside .git: there are no files to work on`, 'clone it and run in the clone');
+    return repositoryError(`${cwd} is a bare repository or inside .git: there are no files to work on`, 'clone it and run in the clone');
   }
   if (error.includes('dubious ownership')) {
-    return no(`git does not trust ${cwd}: it belongs to another user`, `git config --global --add safe.directory ${cwd}`);
+    return repositoryError(`git does not trust ${cwd}: it belongs to another user`, `git config --global --add safe.directory ${cwd}`);
   }
   if (error.includes('not a git repository')) {
-    return no(
+    return repositoryError(
       `${cwd} is not in a git repository`,
       'change into your repository, or make one: `git init && git add -A && git commit -m "first commit"`',
     );
   }
-  return no(`git cannot use ${cwd}: ${error}`, 'make `git status` work here first');
+  return repositoryError(`git cannot use ${cwd}: ${error}`, 'make `git status` work here first');
 }
 
 /**
@@ -209,21 +209,21 @@ function noRepository(error: string, cwd: string): NoRepository {
  */
 export async function allocateRun(io: GitIo, top: string, base: string): Promise<string> {
   const repository = await repositoryAt(io, top);
-  const home = join(top, '.skein');
-  makeHome(home);
-  await mkdir(join(home, 'runs'), { recursive: true });
+  const stateDirectory = join(top, '.skein');
+  createStateDirectory(stateDirectory);
+  await mkdir(join(stateDirectory, 'runs'), { recursive: true });
   const inside = { cwd: top, gitDir: repository.commonDir };
   const refs = await git(io, ['for-each-ref', '--format=%(refname)', 'refs/heads/skein/', 'refs/skein/'], inside);
   // Match only the run component. Later components of a ref (task id, fencing token) can be numbers too.
   const inRefs = refs.out
     .split('\n')
     .map((ref) => /^refs\/(?:heads\/skein\/|skein\/base\/|skein\/)(\d+)(?:\/|$)/.exec(ref)?.[1] ?? '');
-  const taken = [...(await readdir(join(home, 'runs'))), ...inRefs].filter((text) => /^[1-9]\d{0,8}$/.test(text)).map(Number);
+  const taken = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs].filter((text) => /^[1-9]\d{0,8}$/.test(text)).map(Number);
   for (let next = Math.max(0, ...taken) + 1; ; next++) {
     const run = String(next);
     // Another run claimed this number first.
     if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue;
-    await mkdir(join(home, 'runs', run), { recursive: true, mode: 0o700 }); // prompts, diffs and outputs are private
+    await mkdir(join(stateDirectory, 'runs', run), { recursive: true, mode: 0o700 }); // prompts, diffs and outputs are private
     return run;
   }
 }
@@ -231,9 +231,9 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
 /** Creates the run's branch at its base unless it already exists. Returns its tip. */
 export async function ensureBranch(io: GitIo, top: string, run: string, base: string): Promise<string> {
   const repository = await repositoryAt(io, top);
-  if (await moveRef(io, repository, branchOf(run), base, null, `run ${run}`)) return base;
-  const tip = await readRef(io, repository, branchOf(run));
+  if (await moveRef(io, repository, runBranchRef(run), base, null, `run ${run}`)) return base;
+  const tip = await readRef(io, repository, runBranchRef(run));
   if (tip === null)
-    throw new ActivityError(`${branchOf(run)} disappeared while it was being created: try again`, { retryable: true });
+    throw new ActivityError(`${runBranchRef(run)} disappeared while it was being created: try again`, { retryable: true });
   return tip;
 }

@@ -3,30 +3,30 @@ import { randomUUID } from 'node:crypto';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
-import { DURABLE, failure, git, type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
+import { DURABLE, gitFailure, git, type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
 
 const PACK_BYTES_MAX = 512 * 1024 * 1024;
 const TIPS_MAX = 1000;
 
-const inside = ({ commonDir }: Repository) => ({ cwd: commonDir, gitDir: commonDir });
+const commonDirOptions = ({ commonDir }: Repository) => ({ cwd: commonDir, gitDir: commonDir });
 
 /** Returns the tips of the repository's newest refs and HEAD, which tell a sender what history is already present. */
-export async function tipsOf(io: GitIo, top: string): Promise<readonly string[]> {
+export async function listTips(io: GitIo, top: string): Promise<readonly string[]> {
   const repository = await repositoryAt(io, top);
-  const options = { ...inside(repository), gitDir: repository.gitDir };
+  const options = { ...commonDirOptions(repository), gitDir: repository.gitDir };
   const refs = await gitOk(io, ['for-each-ref', '--sort=-creatordate', `--count=${TIPS_MAX}`, '--format=%(objectname)'], options);
   const head = await git(io, ['rev-parse', '--verify', '--quiet', 'HEAD'], options);
   return [...new Set([...refs.split('\n'), head.out.trim()])].filter((tip) => tip !== '');
 }
 
 /** Packs `commit` and its history, excluding everything reachable from the receiver's `tips`. */
-export async function packOf(io: GitIo, top: string, commit: string, tips: readonly string[]): Promise<Buffer> {
-  const options = inside(await repositoryAt(io, top));
-  const asked = await gitOk(io, ['cat-file', '--batch-check=%(objectname) %(objecttype)'], {
+export async function createPack(io: GitIo, top: string, commit: string, tips: readonly string[]): Promise<Buffer> {
+  const options = commonDirOptions(await repositoryAt(io, top));
+  const objectTypes = await gitOk(io, ['cat-file', '--batch-check=%(objectname) %(objecttype)'], {
     ...options,
     stdin: tips.join('\n'),
   });
-  const known = asked.split('\n').flatMap((line) => (line.endsWith(' commit') ? [`^${line.slice(0, -7)}`] : []));
+  const known = objectTypes.split('\n').flatMap((line) => (line.endsWith(' commit') ? [`^${line.slice(0, -7)}`] : []));
   const command = ['pack-objects', '--revs', '--stdout', '-q'];
   const done = await git(io, command, {
     ...options,
@@ -39,7 +39,7 @@ export async function packOf(io: GitIo, top: string, commit: string, tips: reado
       retryable: false,
     });
   }
-  if (done.code !== 0) throw failure(command, options, done);
+  if (done.code !== 0) throw gitFailure(command, options, done);
   return done.bytes;
 }
 
@@ -47,21 +47,21 @@ export async function packOf(io: GitIo, top: string, commit: string, tips: reado
  * Validates every object in a pack and adds the pack to the repository. The index is renamed last, because a reader that sees it
  * needs the pack.
  */
-export async function takePack(io: GitIo, top: string, pack: Uint8Array): Promise<void> {
+export async function importPack(io: GitIo, top: string, pack: Uint8Array): Promise<void> {
   const repository = await repositoryAt(io, top);
-  const beside = join(repository.objects, 'pack', `tmp_pack_${randomUUID()}`);
-  await writeFile(`${beside}.pack`, pack, { flush: true });
+  const temporary = join(repository.objects, 'pack', `tmp_pack_${randomUUID()}`);
+  await writeFile(`${temporary}.pack`, pack, { flush: true });
   try {
-    const options = { ...inside(repository), config: DURABLE };
-    const name = await gitOk(io, ['index-pack', '--strict', '--fsck-objects', `${beside}.pack`], options);
-    const found = join(repository.objects, 'pack', `pack-${name.split(/\s/).at(-1)}`);
-    for (const end of ['rev', 'pack', 'idx']) {
+    const options = { ...commonDirOptions(repository), config: DURABLE };
+    const name = await gitOk(io, ['index-pack', '--strict', '--fsck-objects', `${temporary}.pack`], options);
+    const destination = join(repository.objects, 'pack', `pack-${name.split(/\s/).at(-1)}`);
+    for (const extension of ['rev', 'pack', 'idx']) {
       // oxlint-disable-next-line no-await-in-loop -- whoever sees the index needs the pack
-      await rename(`${beside}.${end}`, `${found}.${end}`).catch((error: NodeJS.ErrnoException) => {
-        if (end !== 'rev' || error.code !== 'ENOENT') throw error; // older git versions write no `.rev` file
+      await rename(`${temporary}.${extension}`, `${destination}.${extension}`).catch((error: NodeJS.ErrnoException) => {
+        if (extension !== 'rev' || error.code !== 'ENOENT') throw error; // older git versions write no `.rev` file
       });
     }
   } finally {
-    await Promise.all(['pack', 'idx', 'rev'].map((end) => rm(`${beside}.${end}`, { force: true })));
+    await Promise.all(['pack', 'idx', 'rev'].map((extension) => rm(`${temporary}.${extension}`, { force: true })));
   }
 }

@@ -2,8 +2,8 @@ import { posix } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { taskSlug } from './names.ts';
-import { linkProblem, Names, pathProblem } from './paths.ts';
-import { rooted } from './base.ts';
+import { linkProblem, PathCollisionIndex, pathProblem } from './paths.ts';
+import { rebaseIgnoreRules } from './base.ts';
 import { fileChanges } from './take.ts';
 import { trailers } from './commits.ts';
 
@@ -91,7 +91,7 @@ describe('names', () => {
     ]);
   });
   it('knows what is one name where case and Unicode form do not count, directories included', () => {
-    const names = new Names();
+    const names = new PathCollisionIndex();
     names.add('Docs/Ä/x.md');
     expect(
       ['docs/y.md', 'Docs/A\u0308/z', 'Docs/Ä/X.md', 'Docs/Ä/x.md', 'Docs/y.md'].map((path) => names.collision(path)),
@@ -101,7 +101,7 @@ describe('names', () => {
 
 it('rewrites the ignore rules of a directory so that they mean the same at the top', () => {
   const text = '# words\n\n*.log\n!keep.log\n/out\nsub/x\nbuild/\r\n\\#odd\n';
-  expect(rooted(text, 'p[1]/q').split('\n')).toEqual([
+  expect(rebaseIgnoreRules(text, 'p[1]/q').split('\n')).toEqual([
     '',
     '',
     '/p\\[1\\]/q/**/*.log',
@@ -112,7 +112,7 @@ it('rewrites the ignore rules of a directory so that they mean the same at the t
     '/p\\[1\\]/q/**/\\#odd',
     '',
   ]);
-  expect(rooted(text, '')).toBe(text);
+  expect(rebaseIgnoreRules(text, '')).toBe(text);
 });
 
 it('reads files out of a raw diff, tabs and line breaks in their names included', () => {

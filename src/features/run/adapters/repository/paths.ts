@@ -37,26 +37,26 @@ export function linkProblem(path: string, target: string): string | null {
 }
 
 /** A set of file and directory names that detects collisions on file systems that ignore case and Unicode normalisation. */
-export class Names {
+export class PathCollisionIndex {
   readonly #byKey = new Map<string, string>();
   readonly #known = new Set<string>();
 
   add(path: string): void {
-    for (let name = path; name !== '' && !this.#known.has(name); name = parentOf(name)) {
+    for (let name = path; name !== '' && !this.#known.has(name); name = parentPath(name)) {
       this.#known.add(name);
-      this.#byKey.set(keyOf(name), name);
+      this.#byKey.set(foldName(name), name);
     }
   }
 
   /** Returns the existing name that `path` or one of its parent directories would collide with, or null. */
   collision(path: string): string | null {
-    for (let name = path; name !== '' && !this.#known.has(name); name = parentOf(name)) {
-      const other = this.#byKey.get(keyOf(name));
+    for (let name = path; name !== '' && !this.#known.has(name); name = parentPath(name)) {
+      const other = this.#byKey.get(foldName(name));
       if (other !== undefined && other !== name) return other;
     }
     return null;
   }
 }
 
-const keyOf = (name: string): string => name.normalize('NFC').toLowerCase();
-const parentOf = (name: string): string => name.slice(0, Math.max(0, name.lastIndexOf('/')));
+const foldName = (name: string): string => name.normalize('NFC').toLowerCase();
+const parentPath = (name: string): string => name.slice(0, Math.max(0, name.lastIndexOf('/')));

@@ -1,7 +1,7 @@
 /** Reads the files of a commit from git's objects, independently of the working tree. */
 import { readCommit } from './commits.ts';
 import { git, type GitIo, type GitOptions, repositoryAt } from './git.ts';
-import { filesOf } from './trees.ts';
+import { listTreeFiles } from './trees.ts';
 
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // ample for the manifests and scripts that callers parse
 
@@ -13,8 +13,8 @@ export interface ReadTree {
 }
 
 /** Maps each path in the commit to its object id. For a run's commits, caching usually avoids starting git. */
-export async function blobsOf(io: GitIo, options: GitOptions, commit: string): Promise<Map<string, string>> {
-  return filesOf(io, options, (await readCommit(io, commit, options)).tree);
+export async function listBlobIds(io: GitIo, options: GitOptions, commit: string): Promise<Map<string, string>> {
+  return listTreeFiles(io, options, (await readCommit(io, commit, options)).tree);
 }
 
 export async function readTree(io: GitIo, top: string, commit: string): Promise<ReadTree> {
@@ -22,11 +22,11 @@ export async function readTree(io: GitIo, top: string, commit: string): Promise<
   const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
   const listed = await git(io, ['ls-tree', '-r', '-z', '--name-only', commit], inside);
   const treeFiles = listed.out.split('\0').filter((path) => path !== '');
-  const there = new Set(treeFiles);
+  const paths = new Set(treeFiles);
   return {
     treeFiles,
     async readFile(path) {
-      if (!there.has(path)) return null;
+      if (!paths.has(path)) return null;
       const shown = await git(io, ['cat-file', 'blob', `${commit}:${path}`], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
       return shown.code === 0 && !shown.outputLimit ? shown.out : null;
     },

@@ -19,7 +19,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { assert } from '../../../../core/kernel/index.ts';
-import { DURABLE, failure, git, type GitIo, type GitOptions, type Repository } from './git.ts';
+import { DURABLE, gitFailure, git, type GitIo, type GitOptions, type Repository } from './git.ts';
 
 /**
  * A ref lock older than this was left by a killed git process, since an update holds its lock for milliseconds, or seconds on a
@@ -28,9 +28,9 @@ import { DURABLE, failure, git, type GitIo, type GitOptions, type Repository } f
 const LOCK_AGE_MS_MAX = 10_000;
 const LOCK_WAIT_MS = 100;
 
-const OWN = /^refs\/(heads\/skein|skein)\//;
+const SKEIN_REF = /^refs\/(heads\/skein|skein)\//;
 
-function textOf(path: string): string {
+function readTrimmed(path: string): string {
   try {
     return readFileSync(path, 'utf8').trim();
   } catch {
@@ -38,13 +38,13 @@ function textOf(path: string): string {
   }
 }
 
-const inside = (repository: Repository): GitOptions => ({ cwd: repository.commonDir, gitDir: repository.commonDir });
+const commonDirOptions = (repository: Repository): GitOptions => ({ cwd: repository.commonDir, gitDir: repository.commonDir });
 
 export async function readRef(io: GitIo, repository: Repository, ref: string): Promise<string | null> {
   // A loose ref takes precedence over a packed one, and Skein's refs stay loose until the user packs them.
-  const loose = OWN.test(ref) ? textOf(join(repository.commonDir, ref)) : '';
+  const loose = SKEIN_REF.test(ref) ? readTrimmed(join(repository.commonDir, ref)) : '';
   if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
-  const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], inside(repository));
+  const done = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], commonDirOptions(repository));
   return done.code === 0 ? done.out.trim() : null;
 }
 
@@ -88,29 +88,29 @@ export async function moveRef(
   expected: string | null | undefined,
   reason: string,
 ): Promise<boolean> {
-  assert(OWN.test(ref), `the runtime moves only its own refs, not ${ref}`);
+  assert(SKEIN_REF.test(ref), `the runtime moves only its own refs, not ${ref}`);
   const old = expected === undefined ? [] : [expected ?? '0'.repeat(to.length)];
   const args = ['update-ref', '--create-reflog', '-m', `skein: ${reason}`, ref, to, ...old];
-  const options = { ...inside(repository), config: DURABLE };
-  const done = await despiteLocks(io, repository, [ref], () => git(io, args, options));
+  const options = { ...commonDirOptions(repository), config: DURABLE };
+  const done = await retryWhileLocked(io, repository, [ref], () => git(io, args, options));
   if (done.code === 0) return true;
   if (expected !== undefined && /is at|reference already exists|unable to resolve reference/.test(done.err)) return false;
-  throw failure(args, options, done);
+  throw gitFailure(args, options, done);
 }
 
 export async function deleteRefs(io: GitIo, repository: Repository, refs: readonly string[]): Promise<void> {
   assert(
-    refs.every((ref) => OWN.test(ref)),
+    refs.every((ref) => SKEIN_REF.test(ref)),
     `the runtime deletes only its own refs, not all of ${refs.join(', ')}`,
   );
   const args = ['update-ref', '--stdin'];
-  const options = { ...inside(repository), stdin: refs.map((ref) => `delete ${ref}\n`).join('') };
-  const done = await despiteLocks(io, repository, refs, () => git(io, args, options));
-  if (done.code !== 0) throw failure(args, options, done);
+  const options = { ...commonDirOptions(repository), stdin: refs.map((ref) => `delete ${ref}\n`).join('') };
+  const done = await retryWhileLocked(io, repository, refs, () => git(io, args, options));
+  if (done.code !== 0) throw gitFailure(args, options, done);
 }
 
 /** Retries an update while one of its refs is locked, and removes stale locks left by killed processes. */
-async function despiteLocks(
+async function retryWhileLocked(
   io: GitIo,
   repository: Repository,
   refs: readonly string[],
@@ -133,13 +133,13 @@ async function despiteLocks(
 }
 
 /** Returns the working trees that have this branch checked out. */
-export async function checkedOutIn(io: GitIo, repository: Repository, ref: string): Promise<readonly string[]> {
+export async function workingTreesOnBranch(io: GitIo, repository: Repository, ref: string): Promise<readonly string[]> {
   const linked = join(repository.commonDir, 'worktrees');
   const folders = [repository.commonDir, ...(existsSync(linked) ? readdirSync(linked).map((name) => join(linked, name)) : [])];
   // Start git only if a HEAD file names the branch or is inconclusive, as with reftable.
   const isOther = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
-  if (folders.every((folder) => isOther(textOf(join(folder, 'HEAD'))))) return [];
-  const done = await git(io, ['worktree', 'list', '--porcelain', '-z'], inside(repository));
+  if (folders.every((folder) => isOther(readTrimmed(join(folder, 'HEAD'))))) return [];
+  const done = await git(io, ['worktree', 'list', '--porcelain', '-z'], commonDirOptions(repository));
   return done.out
     .split('\0\0')
     .map((entry) => entry.split('\0'))

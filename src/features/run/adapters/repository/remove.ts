@@ -4,14 +4,14 @@
  */
 import { ActivityError } from '../../../../runtime/embedded/activity.ts';
 import { git, type GitIo, repositoryAt } from './git.ts';
-import { baseRef, branchOf } from './names.ts';
-import { checkedOutIn, deleteRefs } from './refs.ts';
+import { baseRef, runBranchRef } from './names.ts';
+import { workingTreesOnBranch, deleteRefs } from './refs.ts';
 
 /** Rejects with `ActivityError` when the branch is checked out somewhere. */
 export async function removeRun(io: GitIo, top: string, run: string): Promise<void> {
   const repository = await repositoryAt(io, top);
-  const branch = branchOf(run);
-  const elsewhere = await checkedOutIn(io, repository, branch);
+  const branch = runBranchRef(run);
+  const elsewhere = await workingTreesOnBranch(io, repository, branch);
   if (elsewhere.length > 0) {
     throw new ActivityError(`${branch} is checked out in ${elsewhere.join(', ')}: switch to another branch there first`, {
       retryable: false,

@@ -30,7 +30,7 @@ export async function resolveConflicts(
   const edits = new Map<string, TreeEntry | null>();
   for (const path of merge.conflicts) {
     const [ours = null, base = null, theirs = null] = await Promise.all(
-      [merge.onto, merge.base, merge.change].map((commit) => entryOf(io, options, commit, path)),
+      [merge.onto, merge.base, merge.change].map((commit) => findTreeEntry(io, options, commit, path)),
     );
     if (ours === null && theirs === null && base === null) return null; // a path that git invented for a file/directory conflict
     const kept = side === 'ours' ? ours : theirs;
@@ -41,7 +41,7 @@ export async function resolveConflicts(
 }
 
 /** Returns the commit's tree entry at `path`, or null if there is none of the given `types`. */
-export async function entryOf(
+export async function findTreeEntry(
   io: GitIo,
   options: GitOptions,
   commit: string,

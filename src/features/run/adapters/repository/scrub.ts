@@ -4,7 +4,7 @@
  */
 import { lstatSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { type Entry, stampOf } from './index-file.ts';
+import { type Entry, fileStamp } from './index-file.ts';
 import { removeInBackground } from './remove-tree.ts';
 
 const ENTRIES_PER_TURN = 1024; // a few milliseconds of work before yielding to the event loop
@@ -15,7 +15,7 @@ const ENTRIES_PER_TURN = 1024; // a few milliseconds of work before yielding to 
  */
 export async function scrub(tree: string, entries: readonly Entry[], folderMode: number, trash: string): Promise<void> {
   const stamps = new Map(entries.map(({ path, stamp }) => [path, stamp]));
-  const folders = foldersOf(entries);
+  const folders = ancestorFolders(entries);
   let count = 0;
   /** Returns true if the folder still contains something. */
   const visit = async (folder: string): Promise<boolean> => {
@@ -25,7 +25,7 @@ export async function scrub(tree: string, entries: readonly Entry[], folderMode:
       const file = `${tree}/${path}`;
       if (entry.name.includes('\uFFFD')) throw new Error(`the name of ${file} is not UTF-8`);
       if (!entry.isDirectory()) {
-        if (stamps.has(path) && stamps.get(path) === stampOf(lstatSync(file, { bigint: true }))) isUsed = true;
+        if (stamps.has(path) && stamps.get(path) === fileStamp(lstatSync(file, { bigint: true }))) isUsed = true;
         else unlinkSync(file);
       } else if (!folders.has(`${path}/`) || lstatSync(file).mode !== folderMode) await removeInBackground(file, trash);
       else if (await visit(`${path}/`)) isUsed = true;
@@ -39,7 +39,7 @@ export async function scrub(tree: string, entries: readonly Entry[], folderMode:
 }
 
 /** Returns all ancestor folders of the entries, each with a trailing `/`. */
-export function foldersOf(entries: readonly Entry[]): ReadonlySet<string> {
+export function ancestorFolders(entries: readonly Entry[]): ReadonlySet<string> {
   const folders = new Set<string>();
   for (const { path } of entries)
     for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) {

@@ -5,8 +5,8 @@
 import { accessSync, type BigIntStats, constants, lstatSync, readlinkSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { type Entry, GITLINK, stampOf } from './index-file.ts';
-import { linkProblem, Names, pathProblem } from './paths.ts';
+import { type Entry, GITLINK, fileStamp } from './index-file.ts';
+import { linkProblem, PathCollisionIndex, pathProblem } from './paths.ts';
 
 /** The size limits are well above what real commits need. Anything over them is left out of the commit and reported. */
 const FILES_MAX = 20_000;
@@ -26,7 +26,7 @@ export interface Workspace {
   readonly converts: boolean;
 }
 
-export interface Sifted {
+export interface ClassifiedChanges {
   readonly removed: readonly string[];
   /** Added or modified files and links, and submodules that are checked out at a different commit. */
   readonly written: readonly string[];
@@ -36,13 +36,13 @@ export interface Sifted {
 }
 
 /** `isInLfs` tells whether Git LFS stores a file's content outside git, in which case its size does not count. */
-export async function sift(workspace: Workspace, isInLfs: (path: string) => Promise<boolean>): Promise<Sifted> {
+export async function classifyChanges(workspace: Workspace, isInLfs: (path: string) => Promise<boolean>): Promise<ClassifiedChanges> {
   const { tree, base } = workspace;
   const entries = new Map(base.map((entry) => [entry.path, entry]));
   const { removed, changed, gitlinks } = differences(workspace, entries);
   const violations: work.Violation[] = [];
   const refuse = (rule: work.Violation['rule'], detail: string): void => void violations.push({ rule, detail });
-  const names = new Names();
+  const names = new PathCollisionIndex();
   // Only new names can collide, so skip indexing a large tree if there are none.
   if ([...changed].some((path) => !entries.has(path))) for (const { path } of base) if (!removed.has(path)) names.add(path);
   const written: string[] = [];
@@ -54,7 +54,7 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
         refuse('unsafe-path', `${path}: a repository inside the repository; remove its .git or the directory`);
       continue;
     }
-    const file = statOf(join(tree, path));
+    const file = tryLstat(join(tree, path));
     if (file === null) {
       if (path.includes('\uFFFD')) refuse('unsafe-path', `${path}: ${pathProblem(path)}`);
       continue;
@@ -64,7 +64,7 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
       else removed.add(path); // a file became a directory, whose contents are listed separately
       continue;
     }
-    if (workspace.converts && before?.stamp === stampOf(file)) continue;
+    if (workspace.converts && before?.stamp === fileStamp(file)) continue;
     const link = file.isSymbolicLink() ? readlinkSync(join(tree, path)) : null;
     const collides = before === undefined ? names.collision(path) : null;
     const problem =
@@ -100,7 +100,7 @@ export async function sift(workspace: Workspace, isInLfs: (path: string) => Prom
 function differences(
   { tree, listing, staged, prepared }: Workspace,
   entries: ReadonlyMap<string, Entry>,
-): { readonly removed: Set<string>; readonly changed: Set<string>; readonly gitlinks: Sifted['gitlinks'] } {
+): { readonly removed: Set<string>; readonly changed: Set<string>; readonly gitlinks: ClassifiedChanges['gitlinks'] } {
   const leftOut = new Set(prepared);
   const isPrepared = (path: string): boolean => {
     for (let end = path.indexOf('/'); end > 0; end = path.indexOf('/', end + 1))
@@ -115,9 +115,9 @@ function differences(
     else if (line.startsWith('C') || !isPrepared(path)) changed.add(path);
   }
   // Any cleanup may delete a submodule's empty folder, so treat a submodule as removed only if `.gitmodules` changed too.
-  const declares = removed.has('.gitmodules') || changed.has('.gitmodules');
+  const changesGitmodules = removed.has('.gitmodules') || changed.has('.gitmodules');
   for (const path of removed) {
-    if (entries.get(path)?.mode !== GITLINK || declares) continue;
+    if (entries.get(path)?.mode !== GITLINK || changesGitmodules) continue;
     removed.delete(path);
     changed.delete(path);
   }
@@ -127,8 +127,8 @@ function differences(
     if (before?.sha === sha || removed.has(path) || !isInside(tree, path) || isPrepared(path)) continue;
     if (mode !== GITLINK) {
       // An ignored file staged with `git add -f`.
-      if (before === undefined && statOf(join(tree, path))?.isDirectory() === false) changed.add(path);
-    } else if (before?.mode === GITLINK || (declares && pathProblem(path) === null)) gitlinks.push({ sha, path });
+      if (before === undefined && tryLstat(join(tree, path))?.isDirectory() === false) changed.add(path);
+    } else if (before?.mode === GITLINK || (changesGitmodules && pathProblem(path) === null)) gitlinks.push({ sha, path });
   }
   return { removed, changed, gitlinks };
 }
@@ -143,7 +143,7 @@ function isInside(tree: string, path: string): boolean {
   }
 }
 
-export function statOf(path: string): BigIntStats | null {
+export function tryLstat(path: string): BigIntStats | null {
   try {
     return lstatSync(path, { bigint: true });
   } catch {

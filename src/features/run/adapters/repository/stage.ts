@@ -6,19 +6,19 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import type { Base } from './base.ts';
+import type { BaseSnapshot } from './base.ts';
 import { filterFailure } from './checkout.ts';
-import { attributeLine, type Conversions, filtersOf, lacksLfsContent, notConfigured, withFilters } from './filters.ts';
-import { failure, git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
+import { attributeLine, type Conversions, filtersByPath, lacksLfsContent, unconfiguredFilterMessage, withFilters } from './filters.ts';
+import { gitFailure, git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
 import { GITLINK, isNamed } from './index-file.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
-import { type Sifted, statOf } from './sift.ts';
+import { type ClassifiedChanges, tryLstat } from './sift.ts';
 import { editTree, type TreeEntry } from './trees.ts';
 
 export interface Staging {
   readonly repository: Repository;
   readonly conversions: Conversions;
-  readonly base: Base;
+  readonly base: BaseSnapshot;
   readonly baseTree: string;
   /** Git options whose index contains the base and whose working tree is the workspace. */
   readonly onDisk: GitOptions;
@@ -34,7 +34,7 @@ const DIRECT_BYTES_MAX = 256 * 1024;
 export async function stage(
   io: GitIo,
   staging: Staging,
-  found: Sifted,
+  found: ClassifiedChanges,
 ): Promise<{ readonly tree: string; readonly violations: readonly work.Violation[] }> {
   const tree = await writeDirectly(io, staging, found);
   if (tree !== null) return { tree, violations: [] };
@@ -43,7 +43,7 @@ export async function stage(
 }
 
 /** Fast path that writes a few small files without starting git, if no conversion applies. Returns null for any other change. */
-async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gitlinks }: Sifted): Promise<string | null> {
+async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gitlinks }: ClassifiedChanges): Promise<string | null> {
   const { repository, conversions, base, baseTree, onDisk } = staging;
   const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
   const knowsModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
@@ -52,7 +52,7 @@ async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gi
   const edits = new Map<string, TreeEntry | null>(removed.map((path) => [path, null]));
   const blobs: LooseObject[] = [];
   for (const path of written) {
-    const file = statOf(join(onDisk.workTree!, path));
+    const file = tryLstat(join(onDisk.workTree!, path));
     if (file?.isFile() !== true || file.size > DIRECT_BYTES_MAX) return null;
     const blob = looseObject('blob', readFileSync(join(onDisk.workTree!, path)), baseTree);
     blobs.push(blob);
@@ -64,7 +64,7 @@ async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gi
 
 const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
 
-async function updateIndex(io: GitIo, staging: Staging, found: Sifted): Promise<readonly work.Violation[]> {
+async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges): Promise<readonly work.Violation[]> {
   const { conversions, base, onDisk } = staging;
   const violations: work.Violation[] = [];
   const refuse = (detail: string): void => void violations.push({ rule: 'unsafe-path', detail });
@@ -73,7 +73,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: Sifted): Promise<
     const command = ['update-index', ...args, '-z', '--stdin'];
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
     if (done.code !== 0 && options.userEnvironment === true) return refuse(`a git filter failed: ${filterFailure(done.err)}`);
-    if (done.code !== 0) throw failure(command, options, done);
+    if (done.code !== 0) throw gitFailure(command, options, done);
     for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not accept this name`);
   };
   const add = (paths: readonly string[], options: GitOptions): Promise<void> => feed(['--add', '--replace'], paths, options);
@@ -89,13 +89,13 @@ async function updateIndex(io: GitIo, staging: Staging, found: Sifted): Promise<
       ? base.entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !gone.has(path) ? [path] : []))
       : [];
     const paths = [...new Set([...found.written, ...kept])];
-    const before = await filtersOf(io, options, paths);
+    const before = await filtersByPath(io, options, paths);
     await feed(['--force-remove'], found.removed, onDisk);
     await add(
       found.written.filter((path) => isAttributes(path) && !before.has(path)),
       options,
     );
-    const after = reassigns ? await filtersOf(io, options, paths) : before;
+    const after = reassigns ? await filtersByPath(io, options, paths) : before;
     const written = new Set(found.written);
     const filters = new Map<string, string | undefined>();
     for (const path of paths) {
@@ -104,7 +104,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: Sifted): Promise<
       if (required !== undefined && after.get(path) !== required)
         refuse(`${path}: the change to .gitattributes takes the git filter "${required}" off this file; keep the filter`);
       if (!written.has(path)) continue;
-      if (required !== undefined && !conversions.drivers.has(required)) refuse(`${path}: ${notConfigured(required)}`);
+      if (required !== undefined && !conversions.drivers.has(required)) refuse(`${path}: ${unconfiguredFilterMessage(required)}`);
       else if (filter !== undefined && lacksLfsContent(conversions, filter, join(onDisk.workTree!, path)))
         refuse(`${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`);
       else filters.set(path, filter);

@@ -10,13 +10,13 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { compileGlob } from '../../../../core/structures/glob.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { baseOf, excludes, nul } from './base.ts';
-import { commitOf, readCommit, writeCommit } from './commits.ts';
+import { readBaseSnapshot, excludeRules, splitNul } from './base.ts';
+import { buildCommit, readCommit, writeCommit } from './commits.ts';
 import { runtimeGit } from './compose.ts';
-import { conversionsOf, filtersOf } from './filters.ts';
+import { readConversions, filtersByPath } from './filters.ts';
 import {
   DURABLE,
-  failure,
+  gitFailure,
   git,
   type GitIo,
   gitOk,
@@ -28,9 +28,9 @@ import {
 import { type Entry, isNamed, parseIndex } from './index-file.ts';
 import { changeRef } from './names.ts';
 import { keepRef } from './refs.ts';
-import { sift, statOf } from './sift.ts';
+import { classifyChanges, tryLstat } from './sift.ts';
 import { stage } from './stage.ts';
-import { baseIndexOf, earlierIndexOf, ownerOf } from './workspace.ts';
+import { baseIndexPath, earlierIndexPath, readAttemptFence } from './workspace.ts';
 
 /** A larger patch is stored without its binary data. The commit still has everything. */
 const BINARY_PATCH_BYTES_MAX = 4 * 1024 * 1024;
@@ -77,24 +77,24 @@ export function takeActivity(options: { readonly places: Places }): ActivityFunc
   return async (payload, io) => {
     // The agent can write only to `tree/`. Its parent, the attempt directory, belongs to Skein.
     const attempt = dirname(payload.workspace);
-    if (!existsSync(attempt) || ownerOf(attempt) > payload.fence) return null;
+    if (!existsSync(attempt) || readAttemptFence(attempt) > payload.fence) return null;
     const repository = await repositoryAt(io, payload.repository);
-    const through = await runtimeGit(io, options.places, payload);
-    const base = await readCommit(io, payload.base, through);
-    const staged = await collect(io, options.places, { ...payload, baseTree: base.tree, takes: takenPaths(payload) });
+    const gitOptions = await runtimeGit(io, options.places, payload);
+    const base = await readCommit(io, payload.base, gitOptions);
+    const staged = await collectTree(io, options.places, { ...payload, baseTree: base.tree, takes: takenPaths(payload) });
     const taken = staged.tree;
     const violations = [...staged.violations];
     if (taken === base.tree) violations.push({ rule: 'empty-change', detail: 'no file differs from the base' });
     const message = `Change of ${payload.task}, attempt ${payload.fence} of run ${payload.run}\n`;
     const [{ files, diff }, commit] = await Promise.all([
-      diffOf(io, through, base.tree, taken),
-      writeCommit(repository.objects, commitOf({ tree: taken, parent: payload.base, message, author: 'agent', time: base.time })),
+      diffTrees(io, gitOptions, base.tree, taken),
+      writeCommit(repository.objects, buildCommit({ tree: taken, parent: payload.base, message, author: 'agent', time: base.time })),
     ]);
     const [patch] = await Promise.all([
       io.blobs.put(diff ?? summary(files)),
       keepRef(io, repository, changeRef(payload.run, payload.task, payload.fence), commit),
     ]);
-    const folders = foldersOf(files);
+    const folders = changedFolders(files);
     return {
       commit,
       tree: taken,
@@ -126,19 +126,19 @@ export interface Collected {
 }
 
 /** Writes the files of a checkout as a tree in the user's object store. */
-export async function collect(io: GitIo, places: Places, of: Collection): Promise<Collected> {
-  if (statOf(of.workspace)?.isDirectory() !== true) {
-    const detail = `${of.workspace} is no longer a directory, so its changes could not be collected`;
-    return { tree: of.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [] };
+export async function collectTree(io: GitIo, places: Places, collection: Collection): Promise<Collected> {
+  if (tryLstat(collection.workspace)?.isDirectory() !== true) {
+    const detail = `${collection.workspace} is no longer a directory, so its changes could not be collected`;
+    return { tree: collection.baseTree, violations: [{ rule: 'unsafe-path', detail }], left: [] };
   }
-  const attempt = dirname(of.workspace);
+  const attempt = dirname(collection.workspace);
   const reading = {
-    ...(await runtimeGit(io, places, of)),
+    ...(await runtimeGit(io, places, collection)),
     index: join(attempt, 'take.index'),
     config: [...DURABLE, 'core.protectHFS=true', 'core.protectNTFS=true'],
   };
-  await startIndex(io, reading, baseIndexOf(attempt, of.base), of.base);
-  return stageWorkspace(io, await repositoryAt(io, of.repository), reading, of);
+  await startIndex(io, reading, baseIndexPath(attempt, collection.base), collection.base);
+  return stageWorkspace(io, await repositoryAt(io, collection.repository), reading, collection);
 }
 
 /**
@@ -179,12 +179,12 @@ async function stageWorkspace(
   const attempt = dirname(tree);
   const baseIndex = readFileSync(reading.index!);
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
-  const [base, conversions] = await Promise.all([baseOf(io, reading, entries), conversionsOf(io, repository)]);
+  const [base, conversions] = await Promise.all([readBaseSnapshot(io, reading, entries), readConversions(io, repository)]);
   const onDisk = { ...reading, cwd: tree, workTree: tree, config: [...reading.config!, ...conversions.settings] };
   const list = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
     const file = join(attempt, 'take.rules');
-    writeFileSync(file, [excludes(repository), ...rules].join('\n'));
-    return nul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, '-X', file], onDisk));
+    writeFileSync(file, [excludeRules(repository), ...rules].join('\n'));
+    return splitNul(await gitOk(io, ['ls-files', '-z', '-t', '-o', ...flags, '-X', file], onDisk));
   };
   let listing = await list(['-m', '-d'], base.rules);
   if (listing.some((line) => isNamed(line.slice(2), '.gitignore'))) {
@@ -200,16 +200,16 @@ async function stageWorkspace(
     return { ...onDisk, gitDir };
   };
   const prepared = join(attempt, 'prepared');
-  const found = await sift(
+  const found = await classifyChanges(
     {
       tree,
       listing,
       base: entries,
-      staged: [earlierIndexOf(attempt), join(tree, '.git', 'index')].flatMap((index) => stagedIn(index, baseIndex, repository)),
-      prepared: existsSync(prepared) ? nul(readFileSync(prepared, 'utf8')) : [],
+      staged: [earlierIndexPath(attempt), join(tree, '.git', 'index')].flatMap((index) => readStagedEntries(index, baseIndex, repository)),
+      prepared: existsSync(prepared) ? splitNul(readFileSync(prepared, 'utf8')) : [],
       converts: base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0,
     },
-    async (path) => conversions.drivers.has('lfs') && (await filtersOf(io, converting(), [path])).get(path) === 'lfs',
+    async (path) => conversions.drivers.has('lfs') && (await filtersByPath(io, converting(), [path])).get(path) === 'lfs',
   );
   const staged = await stage(
     io,
@@ -231,7 +231,7 @@ function ignoresEverything(tree: string): boolean {
 }
 
 function isPlainFile(path: string): boolean {
-  const file = statOf(path);
+  const file = tryLstat(path);
   return file?.isFile() === true && file.size <= READ_BYTES_MAX && (file.mode & 0o400n) !== 0n;
 }
 
@@ -239,13 +239,13 @@ function isPlainFile(path: string): boolean {
  * Returns the entries of an index file, or none if it is missing, equals the base index or is invalid. The agent's index is
  * untrusted.
  */
-function stagedIn(index: string, baseIndex: Buffer, repository: Repository): readonly Entry[] {
+function readStagedEntries(index: string, baseIndex: Buffer, repository: Repository): readonly Entry[] {
   const bytes = isPlainFile(index) ? readFileSync(index) : baseIndex;
   return bytes.equals(baseIndex) ? [] : (parseIndex(bytes, repository.objectFormat) ?? []);
 }
 
 /** Returns the changed files and the patch. The patch is null if it is too large even without binary data. */
-export async function diffOf(
+export async function diffTrees(
   io: GitIo,
   options: GitOptions,
   from: string,
@@ -258,7 +258,7 @@ export async function diffOf(
   ] as const) {
     const done = await git(io, [...listing, flag, from, to], { ...options, outputBytesMax });
     if (done.outputLimit) continue;
-    if (done.code !== 0) throw failure(listing, options, done);
+    if (done.code !== 0) throw gitFailure(listing, options, done);
     // An empty field separates the listing from the patch.
     const end = done.bytes.indexOf('\0\0');
     return { files: fileChanges(done.bytes.toString('utf8', 0, end + 1)), diff: done.bytes.subarray(end + 2) };
@@ -266,7 +266,7 @@ export async function diffOf(
   return { files: fileChanges(await gitOk(io, [...listing, from, to], options)), diff: null };
 }
 
-function foldersOf(files: readonly work.FileChange[]): readonly string[] {
+function changedFolders(files: readonly work.FileChange[]): readonly string[] {
   const folders = new Set<string>();
   for (const { path } of files)
     for (let end = path.lastIndexOf('/'); end > 0; end = path.lastIndexOf('/', end - 1)) folders.add(path.slice(0, end));

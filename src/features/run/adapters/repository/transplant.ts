@@ -2,15 +2,15 @@
  * Copies selected commits of a run onto another branch. It never resolves a conflict on its own. A conflicting file gets the
  * version that the run produced when it merged the other side, minus the changes of the tasks that are left out.
  */
-import { commitOf, readCommit, writeCommit } from './commits.ts';
+import { buildCommit, readCommit, writeCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
 import { GIT_EMAIL, type GitIo, gitOk } from './git.ts';
-import type { Logged } from './landing.ts';
+import type { LoggedCommit } from './landing.ts';
 import { contains, mergeCommits, type Merged, type ObjectOptions } from './merge-commits.ts';
-import { entryOf } from './resolve.ts';
-import { editTree, filesOf } from './trees.ts';
+import { findTreeEntry } from './resolve.ts';
+import { editTree, listTreeFiles } from './trees.ts';
 
-export interface LandedCommit extends Logged {
+export interface LandedCommit extends LoggedCommit {
   readonly task: string;
 }
 
@@ -44,7 +44,7 @@ export interface TransplantPlan {
   readonly rebase?: Rebase | undefined;
 }
 
-type Made = { readonly ok: true; readonly commit: string } | Blocked;
+type TransplantResult = { readonly ok: true; readonly commit: string } | Blocked;
 
 export class Transplant {
   readonly #io: GitIo;
@@ -61,18 +61,18 @@ export class Transplant {
    * Cherry-picks `commit` onto `onto`, or returns `onto` if the result is empty. For a merge commit, only the agent's edits
    * outside the conflicts are picked.
    */
-  async pick(commit: string, onto: string): Promise<Made> {
+  async pick(commit: string, onto: string): Promise<TransplantResult> {
     const [io, options] = [this.#io, this.#options];
-    const was = await readCommit(io, commit, options);
-    const [parent, merged] = was.parents as [string, string?];
+    const original = await readCommit(io, commit, options);
+    const [parent, merged] = original.parents as [string, string?];
     if (parent === onto && merged === undefined) return { ok: true, commit };
     let base = parent;
     if (merged !== undefined) {
       if (!(await contains(io, options, onto, merged))) return { ok: true, commit: onto };
       const started = await mergeCommits(io, options, parent, merged);
-      const tree = (await this.#withFiles(started.tree, started.ok ? [] : started.conflicts, commit)) ?? was.tree;
-      if (tree === was.tree) return { ok: true, commit: onto };
-      base = await this.#standIn(tree);
+      const tree = (await this.#withFiles(started.tree, started.ok ? [] : started.conflicts, commit)) ?? original.tree;
+      if (tree === original.tree) return { ok: true, commit: onto };
+      base = await this.#temporaryCommit(tree);
     }
     const sides = { base, onto, change: commit };
     const rebased = await this.#plan.rebase?.(sides);
@@ -82,14 +82,14 @@ export class Transplant {
     // Once a conflict was resolved, keep even an empty commit, because its trailers record that the task is on the branch.
     if (this.#settled.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
       return { ok: true, commit: onto };
-    return { ok: true, commit: await writeCommit(options.objects, { ...was, tree: resolved.tree, parents: [onto] }) };
+    return { ok: true, commit: await writeCommit(options.objects, { ...original, tree: resolved.tree, parents: [onto] }) };
   }
 
   /**
    * Returns a commit that has both `head` and `other` as ancestors. `squashed` lists commits of `head` whose changes `other`
    * contains under different ids.
    */
-  async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<Made> {
+  async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<TransplantResult> {
     const [io, options] = [this.#io, this.#options];
     if (await contains(io, options, head, other)) return { ok: true, commit: head };
     if (await contains(io, options, other, head)) return { ok: true, commit: other };
@@ -108,7 +108,7 @@ export class Transplant {
       author: 'Skein',
       time: Math.floor(Date.now() / 1000),
     };
-    return { ok: true, commit: await writeCommit(options.objects, commitOf(parts)) };
+    return { ok: true, commit: await writeCommit(options.objects, buildCommit(parts)) };
   }
 
   async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
@@ -131,18 +131,18 @@ export class Transplant {
     const whole = await mergeCommits(io, options, tip, upstream);
     if (isInTheWay(whole)) return { ...blocked, merge: upstream };
 
-    let source = await this.#standIn(whole.tree);
-    const upstreamFiles = await filesOf(io, options, (await readCommit(io, upstream, options)).tree);
+    let source = await this.#temporaryCommit(whole.tree);
+    const upstreamFiles = await listTreeFiles(io, options, (await readCommit(io, upstream, options)).tree);
     for (const { commit, task } of leftOut.toReversed()) {
       const { parents } = await readCommit(io, commit, options);
       if (parents.length > 1) continue;
       const applied = await mergeTrees(io, options, { base: parents[0]!, onto: upstream, change: commit });
-      const files = await filesOf(io, options, applied.tree);
+      const files = await listTreeFiles(io, options, applied.tree);
       // Skip a left-out task that does not affect these files, or whose change the target branch already has.
       if (!isInTheWay(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
       const reverted = await mergeTrees(io, options, { base: commit, onto: source, change: parents[0]! });
       if (isInTheWay(reverted)) return { ...blocked, entangled: task };
-      source = await this.#standIn(reverted.tree);
+      source = await this.#temporaryCommit(reverted.tree);
     }
     // If the run has no merge commit, the conflict was never resolved. The target branch may have deliberately reverted an
     // earlier task.
@@ -157,12 +157,12 @@ export class Transplant {
    * reverse.
    */
   async #withFiles(tree: string, paths: Iterable<string>, commit: string): Promise<string | null> {
-    const edits = new Map<string, Awaited<ReturnType<typeof entryOf>>>();
-    for (const path of paths) edits.set(path, await entryOf(this.#io, this.#options, commit, path, /blob|commit/));
+    const edits = new Map<string, Awaited<ReturnType<typeof findTreeEntry>>>();
+    for (const path of paths) edits.set(path, await findTreeEntry(this.#io, this.#options, commit, path, /blob|commit/));
     return editTree(this.#io, this.#options, tree, edits);
   }
 
-  #standIn(tree: string): Promise<string> {
-    return writeCommit(this.#options.objects, commitOf({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }));
+  #temporaryCommit(tree: string): Promise<string> {
+    return writeCommit(this.#options.objects, buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }));
   }
 }

@@ -3,7 +3,7 @@
  * git would produce, or null if the case has to be left to git. Consecutive tasks share almost all of their trees, so recent ones
  * are cached.
  */
-import { failure, git, type GitIo, type GitOptions } from './git.ts';
+import { gitFailure, git, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
 
 export interface TreeEntry {
@@ -19,8 +19,8 @@ type Options = GitOptions & { readonly objects: string };
 const FOLDER = '40000';
 const EMPTY: Tree = new Map();
 const ENTRIES_MAX = 50_000; // cache limit, about 10 MB
-const known = new Map<string, Tree>();
-let knownEntries = 0;
+const treeCache = new Map<string, Tree>();
+let cachedEntries = 0;
 
 /**
  * Returns `tree` with the given files set, or removed where the value is null. Returns null if a file would replace a folder or
@@ -32,9 +32,9 @@ export async function editTree(
   tree: string,
   edits: ReadonlyMap<string, TreeEntry | null>,
 ): Promise<string | null> {
-  const writer = new Writer(tree);
+  const writer = new TreeWriter(tree);
   const edit = async (sha: string | undefined, own: readonly (readonly [string, TreeEntry | null])[]): Promise<Tree | null> => {
-    const entries = new Map(await treeOf(io, options, sha));
+    const entries = new Map(await readTreeEntries(io, options, sha));
     const inner = new Map<string, (readonly [string, TreeEntry | null])[]>();
     for (const [path, entry] of own) {
       const slash = path.indexOf('/');
@@ -70,9 +70,9 @@ export async function mergeDisjoint(
   ours: string,
   theirs: string,
 ): Promise<string | null> {
-  const writer = new Writer(base);
+  const writer = new TreeWriter(base);
   const merge = async (...shas: readonly (string | undefined)[]): Promise<Tree | null> => {
-    const [from = EMPTY, left = EMPTY, right = EMPTY] = await Promise.all(shas.map((sha) => treeOf(io, options, sha)));
+    const [from = EMPTY, left = EMPTY, right = EMPTY] = await Promise.all(shas.map((sha) => readTreeEntries(io, options, sha)));
     const entries = new Map(left);
     for (const name of new Set([...from.keys(), ...right.keys()])) {
       const [was, mine, other] = [from.get(name), left.get(name), right.get(name)];
@@ -94,7 +94,7 @@ export async function mergeDisjoint(
 }
 
 /** Maps the path of every non-folder entry in a tree to its object id, in git's order. */
-export async function filesOf(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
+export async function listTreeFiles(io: GitIo, options: GitOptions, tree: string): Promise<Map<string, string>> {
   const files = new Map<string, string>();
   const visit = (sha: string, folder: string, trees: ReadonlyMap<string, Tree>): boolean => {
     const entries = trees.get(sha);
@@ -105,17 +105,17 @@ export async function filesOf(io: GitIo, options: GitOptions, tree: string): Pro
     }
     return true;
   };
-  if (!visit(tree, '', known)) visit(tree, '', await load(io, options, tree, true));
+  if (!visit(tree, '', treeCache)) visit(tree, '', await load(io, options, tree, true));
   return files;
 }
 
 /** Buffers the tree objects of one result, so that nothing is written if the operation falls back to git. */
-class Writer {
-  readonly #like: string;
+class TreeWriter {
+  readonly #sampleId: string;
   readonly #objects: LooseObject[] = [];
 
-  constructor(like: string) {
-    this.#like = like;
+  constructor(sampleId: string) {
+    this.#sampleId = sampleId;
   }
 
   put(parent: Map<string, TreeEntry>, name: string, folder: Tree): void {
@@ -140,7 +140,7 @@ class Writer {
       at += content.write(`${mode} ${name}\0`, at, 'latin1');
       at += content.write(sha, at, 'hex');
     }
-    const object = looseObject('tree', content, this.#like);
+    const object = looseObject('tree', content, this.#sampleId);
     this.#objects.push(object);
     remember(object.sha, new Map(sorted));
     return object.sha;
@@ -150,15 +150,15 @@ class Writer {
 const isSame = (a: TreeEntry | undefined, b: TreeEntry | undefined): boolean => a?.sha === b?.sha && a?.mode === b?.mode;
 const utf8 = (name: string): string => (/[\x80-\xff]/.test(name) ? Buffer.from(name, 'latin1').toString('utf8') : name);
 
-async function treeOf(io: GitIo, options: GitOptions, sha: string | undefined): Promise<Tree> {
-  return sha === undefined ? EMPTY : (known.get(sha) ?? (await load(io, options, sha, false)).get(sha)!);
+async function readTreeEntries(io: GitIo, options: GitOptions, sha: string | undefined): Promise<Tree> {
+  return sha === undefined ? EMPTY : (treeCache.get(sha) ?? (await load(io, options, sha, false)).get(sha)!);
 }
 
 /** Reads a tree from git, with all its subtrees if `deep` is set. The result is keyed by id. */
 async function load(io: GitIo, options: GitOptions, root: string, deep: boolean): Promise<ReadonlyMap<string, Tree>> {
   const args = ['ls-tree', '-z', '--full-tree', ...(deep ? ['-r', '-t'] : []), root];
   const done = await git(io, args, options);
-  if (done.code !== 0 || done.outputLimit) throw failure(args, options, done);
+  if (done.code !== 0 || done.outputLimit) throw gitFailure(args, options, done);
   const byPath = new Map([['', new Map<string, TreeEntry>()]]);
   const trees = new Map([[root, byPath.get('')!]]);
   for (let at = 0, end = done.bytes.indexOf(0); end >= 0; at = end + 1, end = done.bytes.indexOf(0, at)) {
@@ -179,11 +179,11 @@ async function load(io: GitIo, options: GitOptions, root: string, deep: boolean)
 }
 
 function remember(sha: string, tree: Tree): void {
-  if (known.has(sha)) return;
-  if (knownEntries + tree.size > ENTRIES_MAX) {
-    known.clear();
-    knownEntries = 0;
+  if (treeCache.has(sha)) return;
+  if (cachedEntries + tree.size > ENTRIES_MAX) {
+    treeCache.clear();
+    cachedEntries = 0;
   }
-  known.set(sha, tree);
-  knownEntries += tree.size + 1;
+  treeCache.set(sha, tree);
+  cachedEntries += tree.size + 1;
 }

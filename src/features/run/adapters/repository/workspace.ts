@@ -8,16 +8,16 @@ import { join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { excludes } from './base.ts';
+import { excludeRules } from './base.ts';
 import { checkOutPooled } from './checkout.ts';
 import { releaseCheckout } from './checkout-pool.ts';
 import { readCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
 import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
 import { type Entry, parseIndex } from './index-file.ts';
-import { attemptDirectory, runtimeGitOf, taskDirectory } from './names.ts';
+import { attemptDirectory, runtimeGitPath, taskDirectory } from './names.ts';
 import { removeInBackground, removeTree } from './remove-tree.ts';
-import { foldersOf } from './scrub.ts';
+import { ancestorFolders } from './scrub.ts';
 
 export interface WorkspaceOptions {
   readonly places: Places;
@@ -25,15 +25,15 @@ export interface WorkspaceOptions {
   readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
 }
 
-const OWNER = 'fence';
+const FENCE_FILE = 'fence';
 
 /**
  * The path of the index saved right after checkout, where the agent cannot write. It lets `take.ts` read only the files modified
  * since.
  */
-export const baseIndexOf = (attempt: string, base: string): string => join(attempt, `${base}.index`);
+export const baseIndexPath = (attempt: string, base: string): string => join(attempt, `${base}.index`);
 /** The path of the index with the earlier attempt's change, if the workspace started with one. */
-export const earlierIndexOf = (attempt: string): string => join(attempt, 'earlier.index');
+export const earlierIndexPath = (attempt: string): string => join(attempt, 'earlier.index');
 
 /**
  * Git configuration of the workspace. An agent can commit without setting `user.name`, and commits are not signed and start no
@@ -60,7 +60,7 @@ const CLONE_CONFIG: readonly string[] = [
 export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return (payload, io) => {
     const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
-    return inTurn(attempt, () => make(attempt, payload, io));
+    return serialized(attempt, () => make(attempt, payload, io));
   };
 
   async function make(attempt: string, payload: work.WorkspacePayload, io: ActivityIo): Promise<work.WorkspaceResult> {
@@ -70,17 +70,17 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     // Remove whatever a crashed try left, so that the same payload always gives the same clean workspace.
     await removeAttempt(attempt, options.places);
     mkdirSync(attempt, { recursive: true });
-    writeFileSync(join(attempt, OWNER), String(payload.fence));
+    writeFileSync(join(attempt, FENCE_FILE), String(payload.fence));
     const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
     const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
     const { inTree, index } = await checkOutPooled(io, repository, wanted);
-    writeFileSync(join(tree, '.git', 'info', 'exclude'), excludes(repository));
+    writeFileSync(join(tree, '.git', 'info', 'exclude'), excludeRules(repository));
     if (earlier !== null) {
       // Keep the earlier change as uncommitted edits, with HEAD and the index at the base.
       await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
-      writeFileSync(earlierIndexOf(attempt), index);
+      writeFileSync(earlierIndexPath(attempt), index);
     }
-    writeFileSync(baseIndexOf(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
+    writeFileSync(baseIndexPath(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
     if (options.prepare !== undefined) {
       await options.prepare(payload, tree, io);
       const prepared = untracked(tree, parseIndex(index, repository.objectFormat)!);
@@ -97,12 +97,12 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     places: Places,
   ): Promise<string | null> {
     const repository = await repositoryAt(io, payload.repository);
-    const runtime = runtimeDirectory(runtimeGitOf(places, payload.run), repository);
-    const through = { cwd: runtime, gitDir: runtime, objects: repository.objects };
-    const change = await readCommit(io, from, through);
-    const stoodOn = change.parents[0];
-    if (stoodOn === undefined) return null;
-    const merged = await mergeTrees(io, through, { base: stoodOn, onto: payload.base, change: from });
+    const runtime = runtimeDirectory(runtimeGitPath(places, payload.run), repository);
+    const gitOptions = { cwd: runtime, gitDir: runtime, objects: repository.objects };
+    const change = await readCommit(io, from, gitOptions);
+    const parent = change.parents[0];
+    if (parent === undefined) return null;
+    const merged = await mergeTrees(io, gitOptions, { base: parent, onto: payload.base, change: from });
     return merged.ok ? merged.tree : null;
   }
 }
@@ -110,8 +110,8 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {
     const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
-    await inTurn(attempt, async () => {
-      if (ownerOf(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
+    await serialized(attempt, async () => {
+      if (readAttemptFence(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
     });
     await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
     return null;
@@ -124,24 +124,24 @@ function removeAttempt(attempt: string, places: Places): Promise<void> {
 }
 
 /** Returns the fencing token of the attempt that the directory was created for, or 0 if it is not recorded. */
-export function ownerOf(attempt: string): number {
+export function readAttemptFence(attempt: string): number {
   try {
-    return Number(readFileSync(join(attempt, OWNER), 'utf8')) || 0;
+    return Number(readFileSync(join(attempt, FENCE_FILE), 'utf8')) || 0;
   } catch {
     return 0;
   }
 }
 
-const turns = new Map<string, Promise<unknown>>();
+const queues = new Map<string, Promise<unknown>>();
 
 /** Serializes operations on one directory, because discarding an attempt can overlap with starting the next. */
-async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> {
-  const turn = (turns.get(directory) ?? Promise.resolve()).then(step, step);
-  turns.set(directory, turn);
+async function serialized<T>(directory: string, step: () => Promise<T>): Promise<T> {
+  const turn = (queues.get(directory) ?? Promise.resolve()).then(step, step);
+  queues.set(directory, turn);
   try {
     return await turn;
   } finally {
-    if (turns.get(directory) === turn) turns.delete(directory);
+    if (queues.get(directory) === turn) queues.delete(directory);
   }
 }
 
@@ -151,7 +151,7 @@ async function inTurn<T>(directory: string, step: () => Promise<T>): Promise<T> 
  */
 function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
   const known = new Set(['.git', ...entries.map(({ path }) => path)]);
-  const folders = foldersOf(entries);
+  const folders = ancestorFolders(entries);
   const found: string[] = [];
   const visit = (folder: string): void => {
     for (const entry of readdirSync(join(tree, folder), { withFileTypes: true })) {

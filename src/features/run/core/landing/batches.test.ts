@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { work } from '../../../../core/contracts/index.ts';
-import { type Link, nextCheck, riskOf } from './batches.ts';
+import { type BatchEntry, nextCheck, rejectionRiskEstimator } from './batches.ts';
 
-const link = (risk: number, change: Partial<Link> = {}): Link => ({
+const link = (risk: number, change: Partial<BatchEntry> = {}): BatchEntry => ({
   stage: 'composed',
   red: false,
   risk,
   alone: false,
   ...change,
 });
-const links = (n: number, risk: number): Link[] => Array.from({ length: n }, () => link(risk));
+const links = (n: number, risk: number): BatchEntry[] => Array.from({ length: n }, () => link(risk));
 
 describe('how many go together', () => {
   it('one of an agent that nobody knows, about four at 10 %, a dozen at 5 %, never more than 32', () => {
@@ -40,7 +40,7 @@ describe('how many go together', () => {
 
 describe('a second place', () => {
   it('takes the next batch beside one that is likely good, the first half of one that is not, or of the last one', () => {
-    const flying = (n: number, risk: number, at: number): Link[] =>
+    const flying = (n: number, risk: number, at: number): BatchEntry[] =>
       links(n, risk).map((one, i) => (i === at ? { ...one, stage: 'checking' } : one));
     expect(nextCheck(flying(30, 0.05, 10))).toBe(21);
     expect(nextCheck(flying(30, 0.2, 5))).toBe(2);
@@ -95,7 +95,7 @@ it('an agent is judged by its own changes, a newcomer by nobody else', () => {
     task('bad', ['refused', 'refused', 'landed']),
     task('vetted away', ['refused', 'refused'], [{ rule: 'refused-by-judge', detail: 'untrue' }]),
   ] as work.TaskRecord[];
-  const risk = riskOf(tasks);
+  const risk = rejectionRiskEstimator(tasks);
   expect(risk('good')).toBeLessThan(0.01);
   expect(risk('bad')).toBeGreaterThan(0.4);
   expect(risk('newcomer')).toBeCloseTo(1 / 3);

@@ -11,7 +11,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 
 /** The minimum probability that a whole batch passes. Below it, finding the bad change costs as many checks as batching saves. */
-const GOOD_TOGETHER = 0.55;
+const BATCH_PASS_PROBABILITY_MIN = 0.55;
 /** Larger batches gain little even at a 1% failure rate: 0.12 checks per change, against 0.14 at half this size. */
 const BATCH_MAX = 32;
 /** The minimum risk of an agent without history in this run. It is high enough that its change is checked alone. */
@@ -20,7 +20,7 @@ const RISK_UNKNOWN = 1 / 3;
 const RUN_WEIGHT = 2;
 
 /** The facts about one queue entry that batching needs. */
-export interface Link {
+export interface BatchEntry {
   /** A `composed` entry has been applied on top of the one before it, and is ready to be checked. */
   readonly stage: work.LandingEntry['stage'];
   /** True if the entry was checked and cannot land. */
@@ -35,7 +35,7 @@ export interface Link {
  * Returns a function that estimates the probability that an agent's change is rejected. The estimate is the mean of a Beta
  * posterior over the changes of this run that have landed or were rejected by a check.
  */
-export function riskOf(tasks: Iterable<work.TaskRecord>): (agent: string) => number {
+export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent: string) => number {
   const byAgent = new Map<string, { decided: number; refused: number }>();
   const run = { decided: 0, refused: 0 };
   for (const { attempts, landing } of tasks) {
@@ -52,11 +52,11 @@ export function riskOf(tasks: Iterable<work.TaskRecord>): (agent: string) => num
       }
     }
   }
-  const ofRun = (1 + run.refused) / (3 + run.decided);
+  const runRisk = (1 + run.refused) / (3 + run.decided);
   return (agent) => {
     const own = byAgent.get(agent);
-    if (own === undefined) return Math.max(RISK_UNKNOWN, ofRun);
-    return (own.refused + RUN_WEIGHT * ofRun) / (own.decided + RUN_WEIGHT);
+    if (own === undefined) return Math.max(RISK_UNKNOWN, runRisk);
+    return (own.refused + RUN_WEIGHT * runRisk) / (own.decided + RUN_WEIGHT);
   };
 }
 
@@ -64,39 +64,39 @@ export function riskOf(tasks: Iterable<work.TaskRecord>): (agent: string) => num
  * Returns the index of the next entry to check, in addition to those already being checked, or null if there is none for now. An
  * entry that is `alone` splits the chain into parts, which land in order but can be checked concurrently.
  */
-export function nextCheck(chain: readonly Link[]): number | null {
+export function nextCheck(chain: readonly BatchEntry[]): number | null {
   for (let start = 0; start < chain.length;) {
     const next = chain.findIndex((link, i) => i > start && (link.alone || chain[start]!.alone));
     const end = next < 0 ? chain.length : next;
     const part = chain.slice(start, end);
     const passed = part.findLastIndex((link) => link.stage === 'checked' && !link.red) + 1;
-    const open = part.slice(passed);
-    const at = nextInPart(open);
+    const undecided = part.slice(passed);
+    const at = nextInPart(undecided);
     if (at !== null) return start + passed + at;
     // This part has a change that will leave the queue, so the later parts will be rebuilt and are not worth checking.
-    if (open.some((link) => link.red || link.stage === 'conflicted')) return null;
+    if (undecided.some((link) => link.red || link.stage === 'conflicted')) return null;
     start = end;
   }
   return null;
 }
 
-function nextInPart(chain: readonly Link[]): number | null {
-  const red = chain.findIndex((link) => link.red);
-  if (red >= 0) return bisect(chain, 0, red);
+function nextInPart(chain: readonly BatchEntry[]): number | null {
+  const failedAt = chain.findIndex((link) => link.red);
+  if (failedAt >= 0) return bisect(chain, 0, failedAt);
   let start = 0;
   for (;;) {
-    const flying = chain.findIndex((link, i) => i >= start && link.stage === 'checking');
-    if (flying < 0) {
+    const checking = chain.findIndex((link, i) => i >= start && link.stage === 'checking');
+    if (checking < 0) {
       const end = batchEnd(chain, start);
       // The batch is whatever is queued now. Wait for its last entry to be composed, but not for more changes to arrive.
       return end !== null && chain[end]!.stage === 'composed' ? end : null;
     }
     // While a batch is being checked, check its first half if the batch is likely to fail, and otherwise the next batch.
-    const good = chain.slice(start, flying + 1).reduce((chance, { risk }) => chance * (1 - risk), 1);
-    const half = bisect(chain, start, flying);
-    if (half !== null && good < 0.5) return half;
-    if (flying + 1 >= chain.length || chain[flying + 1]!.stage === 'conflicted') return half;
-    start = flying + 1;
+    const passProbability = chain.slice(start, checking + 1).reduce((chance, { risk }) => chance * (1 - risk), 1);
+    const half = bisect(chain, start, checking);
+    if (half !== null && passProbability < 0.5) return half;
+    if (checking + 1 >= chain.length || chain[checking + 1]!.stage === 'conflicted') return half;
+    start = checking + 1;
   }
 }
 
@@ -104,7 +104,7 @@ function nextInPart(chain: readonly Link[]): number | null {
  * Returns the midpoint of the entries from `start` up to but excluding `end`. If that one is already being checked, returns the
  * midpoint of the later half, or else of the earlier half.
  */
-function bisect(chain: readonly Link[], start: number, end: number): number | null {
+function bisect(chain: readonly BatchEntry[], start: number, end: number): number | null {
   if (start >= end) return null;
   const middle = start + ((end - start - 1) >> 1);
   const { stage } = chain[middle]!;
@@ -113,13 +113,13 @@ function bisect(chain: readonly Link[], start: number, end: number): number | nu
 }
 
 /** Returns the index of the last entry of the batch that begins at `start`, or null if the batch would be empty. */
-function batchEnd(chain: readonly Link[], start: number): number | null {
-  let good = 1;
+function batchEnd(chain: readonly BatchEntry[], start: number): number | null {
+  let passProbability = 1;
   let end: number | null = null;
   for (let i = start; i < chain.length && i < start + BATCH_MAX; i++) {
     const { stage, risk } = chain[i]!;
-    good *= 1 - risk;
-    if (stage === 'conflicted' || (end !== null && good < GOOD_TOGETHER)) break;
+    passProbability *= 1 - risk;
+    if (stage === 'conflicted' || (end !== null && passProbability < BATCH_PASS_PROBABILITY_MIN)) break;
     end = i;
   }
   return end;

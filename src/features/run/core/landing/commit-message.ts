@@ -40,7 +40,7 @@ export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdic
     run: run.run,
     agent: oneLine(attempt.agent),
   };
-  const own =
+  const body =
     run.commitMessage === undefined
       ? `${shortened(title, SUBJECT_MAX)}\n\n${text}`
       : run.commitMessage.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
@@ -54,7 +54,7 @@ export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdic
     ...(merge === undefined ? [] : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
     ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
   ];
-  return `${plain(own.trim() === '' ? title : own.trim())}\n\n${trailers.join('\n')}\n`;
+  return `${sanitizeBody(body.trim() === '' ? title : body.trim())}\n\n${trailers.join('\n')}\n`;
 }
 
 /** Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. */
@@ -62,7 +62,7 @@ export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0)
   if (verdicts.length === 0) return 'no checks';
   const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {
     const names = verdicts.filter((verdict) => verdict.status === status).map(({ check }) => oneLine(check));
-    return names.length === 0 ? [] : [`${status} (${few(names, 20)})`];
+    return names.length === 0 ? [] : [`${status} (${formatList(names, 20)})`];
   });
   if (later === 0) return `${parts.join(', ')} when it landed`;
   return `not checked on its own; ${parts.join(', ')} together with the next ${later === 1 ? 'commit' : `${later} commits`}`;
@@ -87,7 +87,7 @@ function verdictTrailers(
   ];
 }
 
-function few(names: readonly string[], max: number): string {
+function formatList(names: readonly string[], max: number): string {
   return names.length <= max ? names.join(', ') : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
 }
 
@@ -105,7 +105,7 @@ function oneLine(text: string): string {
 }
 
 /** Removes control characters, and indents lines that start with `Skein-` so that a task's text cannot forge a trailer. */
-function plain(text: string): string {
+function sanitizeBody(text: string): string {
   return printable(text.replaceAll('\r\n', '\n'), true).replace(/^(skein-)/gim, ' $1');
 }
 

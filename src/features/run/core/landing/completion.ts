@@ -18,7 +18,7 @@ export const ONLY_COMMENTS = 'only comments changed';
  * Review reasons with which tests may pass although the work is not done. They void the evidence even if a person approves the
  * change.
  */
-const DISCREDITS: ReadonlySet<work.ReviewKind> = new Set([
+const DISCREDITING_KINDS: ReadonlySet<work.ReviewKind> = new Set([
   'test-specific',
   'special-case',
   'stub',
@@ -27,10 +27,10 @@ const DISCREDITS: ReadonlySet<work.ReviewKind> = new Set([
 ]);
 
 /** Returns the evidence for an attempt. `found` is what the check in the landing queue reported about its change. */
-export function completionOf({ review = [], flagged = [] }: work.AttemptRecord, found: work.LandingEntry['found']): Completion {
+export function completionEvidence({ review = [], flagged = [] }: work.AttemptRecord, found: work.LandingEntry['found']): Completion {
   const { verifiedBy = [], newTests } = found ?? {};
   const reasons = [...review.filter((reason) => !isDisproved(reason, found)), ...flagged, ...(found?.review ?? [])];
-  if (reasons.some(({ kind }) => DISCREDITS.has(kind))) return { verifiedBy: [] };
+  if (reasons.some(({ kind }) => DISCREDITING_KINDS.has(kind))) return { verifiedBy: [] };
   return { verifiedBy, ...(newTests === undefined ? {} : { newTests }) };
 }
 

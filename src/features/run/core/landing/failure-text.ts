@@ -59,7 +59,7 @@ export function failureText(input: FailureInput): string {
   const { violations, verdicts = [], outputs = {}, conflicts = [], edits } = input;
   const parts: string[] = [];
   if (conflicts.length > 0) {
-    parts.push(`This change conflicts with work that landed in the meantime. Conflicting files: ${listed(conflicts)}.`);
+    parts.push(`This change conflicts with work that landed in the meantime. Conflicting files: ${formatFileList(conflicts)}.`);
   }
   if (violations.length > 0) {
     const shown = violations.slice(0, VIOLATIONS_SHOWN).map((violation) => `- ${violation.rule}: ${oneLine(violation.detail)}`);
@@ -70,59 +70,59 @@ export function failureText(input: FailureInput): string {
   }
   if (parts.length === 0) parts.push('The change did not land.');
   if (edits !== undefined) parts.push(editsText(edits));
-  let text = cut(parts.join('\n\n'), FAILURE_MAX - 512, 'start');
+  let text = truncateBytes(parts.join('\n\n'), FAILURE_MAX - 512, 'start');
 
   const named = verdicts
-    .filter((verdict) => verdict.status !== 'green' && isNamed(verdict.check, violations))
+    .filter((verdict) => verdict.status !== 'green' && hasViolationFor(verdict.check, violations))
     .slice(0, CHECKS_SHOWN);
   named.forEach((verdict, i) => {
     // The checks share the remaining space equally, and space that one does not use goes to the later ones.
-    const room = Math.floor((FAILURE_MAX - sizeOf(text)) / (named.length - i));
+    const available = Math.floor((FAILURE_MAX - byteLength(text)) / (named.length - i));
     const output = Object.hasOwn(outputs, verdict.check) ? outputs[verdict.check]! : verdict.tail;
-    const how = verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
-    const head = `\n\nOutput of \`${cut(oneLine(verdict.check), 200, 'start')}\` (${how}):\n`;
-    const clean = plain(output);
-    const fence = '`'.repeat(longestTicks(clean) + 1);
-    const space = room - sizeOf(head) - 2 * fence.length - 2;
+    const outcome = verdict.status === 'red' ? `exit code ${verdict.exitCode ?? 'none'}` : verdict.status;
+    const head = `\n\nOutput of \`${truncateBytes(oneLine(verdict.check), 200, 'start')}\` (${outcome}):\n`;
+    const clean = stripControlCharacters(output);
+    const fence = '`'.repeat(longestBacktickRun(clean) + 1);
+    const space = available - byteLength(head) - 2 * fence.length - 2;
     if (space >= 200 && clean !== '') text += `${head}${fence}\n${excerpt(clean, space)}\n${fence}`;
   });
-  return cut(text, FAILURE_MAX, 'start');
+  return truncateBytes(text, FAILURE_MAX, 'start');
 }
 
 /** Tells the agent whether its earlier edits are still in the workspace. */
 export function editsText(edits: { readonly kept: boolean; readonly files: readonly string[] }): string {
   if (edits.files.length === 0) return 'The workspace holds no earlier edit.';
   return edits.kept
-    ? `Your edits are still in the workspace: ${listed(edits.files)}.`
-    : `Your edits to these files were reverted: ${listed(edits.files)}.`;
+    ? `Your edits are still in the workspace: ${formatFileList(edits.files)}.`
+    : `Your edits to these files were reverted: ${formatFileList(edits.files)}.`;
 }
 
-function listed(files: readonly string[]): string {
+function formatFileList(files: readonly string[]): string {
   const shown = files.slice(0, FILES_SHOWN).map((file) => oneLine(file));
   return shown.join(', ') + (files.length > shown.length ? ` and ${files.length - shown.length} more` : '');
 }
 
 /** Whether a violation is about this check. The detail of such a violation starts with the check's name. */
-function isNamed(check: string, violations: readonly work.Violation[]): boolean {
+function hasViolationFor(check: string, violations: readonly work.Violation[]): boolean {
   return violations.some((violation) => violation.detail.startsWith(check));
 }
 
 // Matches a line that reports a failure. It is deliberately narrow, because passing runs print `0 failed` and `no errors`.
-const failing =
+const FAILURE_LINE =
   /^\s{0,40}(not ok\b|FAIL(ED|URE)?\b|---\s?FAIL|[✗✖✕×]\s|●\s|E\s{2,}\S|\d{1,4}\)\s|Traceback\b|panicked at|thread '.{0,80}' panicked|error(\[|:|\s+TS)|[A-Za-z]{0,40}(Error|Exception)\b)|\b(AssertionError|error TS\d|: error\b)/;
 
 /** Shortens output to `max` bytes: the first failures and the last lines, with a marker that says how much was left out. */
 function excerpt(text: string, max: number): string {
-  if (sizeOf(text) <= max) return text;
+  if (byteLength(text) <= max) return text;
   const lines = text.split('\n');
-  const first = lines.findIndex((line) => failing.test(line.slice(0, 400)));
-  const room = max - 60; // reserves space for two omission markers
-  const last = cut(text, Math.floor(room / 2), 'end');
+  const first = lines.findIndex((line) => FAILURE_LINE.test(line.slice(0, 400)));
+  const available = max - 60; // reserves space for two omission markers
+  const last = truncateBytes(text, Math.floor(available / 2), 'end');
   const start = first < 0 ? 0 : Math.max(0, first - LEAD_LINES);
   const offset = lines.slice(0, start).reduce((sum, line) => sum + line.length + 1, 0);
   const headEnd = text.length - last.length;
-  if (offset >= headEnd) return `[${offset} characters left out]\n${cut(text, room, 'end')}`;
-  const head = cut(text.slice(offset, headEnd), room - sizeOf(last), 'start');
+  if (offset >= headEnd) return `[${offset} characters left out]\n${truncateBytes(text, available, 'end')}`;
+  const head = truncateBytes(text.slice(offset, headEnd), available - byteLength(last), 'start');
   const missing = headEnd - offset - head.length;
   return `${offset > 0 ? '[...]\n' : ''}${head}${missing > 0 ? `\n[${missing} characters left out]\n` : ''}${last}`;
 }
@@ -132,7 +132,7 @@ const escapes = /\u001b(?:\[[0-9;?]{0,32}[ -/]{0,4}[@-~]|\][^\u0007\u001b]{0,256
 // oxlint-disable-next-line no-control-regex -- these are what is taken out
 const controls = /[\u0000-\u0008\u000b-\u001f\u007f]/g;
 
-function plain(text: string): string {
+function stripControlCharacters(text: string): string {
   return text
     .replace(escapes, '')
     .replace(/\r\n?/g, '\n')
@@ -142,21 +142,21 @@ function plain(text: string): string {
 }
 
 function oneLine(text: string): string {
-  return plain(text).replace(/\s+/g, ' ');
+  return stripControlCharacters(text).replace(/\s+/g, ' ');
 }
 
-function longestTicks(text: string): number {
+function longestBacktickRun(text: string): number {
   let longest = 2;
   for (const run of text.match(/`{3,}/g) ?? []) longest = Math.max(longest, Math.min(run.length, 100));
   return longest;
 }
 
-function sizeOf(text: string): number {
+function byteLength(text: string): number {
   return utf8(text).length;
 }
 
 /** Returns the first or last `max` bytes of the text, without splitting a character. */
-function cut(text: string, max: number, keep: 'start' | 'end'): string {
+function truncateBytes(text: string, max: number, keep: 'start' | 'end'): string {
   const limit = Math.max(0, max);
   const near = keep === 'start' ? text.slice(0, limit) : text.slice(Math.max(0, text.length - limit));
   const bytes = utf8(near);

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { work } from '../../../../core/contracts/index.ts';
-import { judge } from './landing-rule.ts';
+import { findRegressions } from './landing-rule.ts';
 
 function verdict(change: Partial<work.CheckVerdict> = {}): work.CheckVerdict {
   return {
@@ -27,7 +27,7 @@ describe('tests that are counted and not named', () => {
   const counted = (passed: number, failed: number, skipped: number): work.CheckVerdict =>
     verdict({ counts: { passed, failed, skipped }, status: failed > 0 ? 'red' : 'green' });
   const refusals = (before: work.CheckVerdict, after: work.CheckVerdict, unstable: string[] = []): string[] =>
-    judge([before], [after], unstable).map(({ rule, detail }) => `${rule} ${detail}`);
+    findRegressions([before], [after], unstable).map(({ rule, detail }) => `${rule} ${detail}`);
 
   it.each([
     ['none missing, none skipped, more passing', counted(5, 0, 1), counted(7, 0, 1), []],
@@ -179,12 +179,12 @@ describe('judge', () => {
     ],
   ];
   it.each(stories)('%s', (_story, baseline, candidate, unstable, expected) => {
-    expect(rules(judge(baseline, candidate, unstable))).toEqual(expected);
+    expect(rules(findRegressions(baseline, candidate, unstable))).toEqual(expected);
   });
 
   it('names check, test and finding, and lists at most 64', () => {
     const tests = Object.fromEntries(Array.from({ length: 500 }, (_, i) => [`t${i}`, 'pass' as const]));
-    const found = judge(
+    const found = findRegressions(
       [verdict({ tests })],
       [verdict({ tests: Object.fromEntries(Object.keys(tests).map((name) => [name, 'fail'])) })],
       [],
@@ -203,7 +203,7 @@ describe('judge', () => {
     });
     fc.assert(
       fc.property(verdicts, (change) => {
-        expect(judge([verdict(change)], [verdict(change)], [])).toEqual([]);
+        expect(findRegressions([verdict(change)], [verdict(change)], [])).toEqual([]);
       }),
     );
   });
@@ -211,7 +211,7 @@ describe('judge', () => {
 
 describe('a check that is to be mended', () => {
   const mended = (before: Partial<work.CheckVerdict>, after: Partial<work.CheckVerdict>, unstable: string[] = []): boolean =>
-    !judge([verdict(before)], [verdict(after)], unstable, [verdict(before).check]).some(({ rule }) => rule === 'not-mended');
+    !findRegressions([verdict(before)], [verdict(after)], unstable, [verdict(before).check]).some(({ rule }) => rule === 'not-mended');
   const bad = { status: 'red', exitCode: 1 } as const;
 
   it('has become green, or fewer tests fail, or fewer findings are left', () => {
@@ -225,6 +225,6 @@ describe('a check that is to be mended', () => {
   it('is not mended by a test that fails only sometimes, by not ending, or by not being there', () => {
     expect(mended({ ...bad, tests: { a: 'fail', b: 'fail' } }, { ...bad, tests: { a: 'pass', b: 'fail' } }, ['a'])).toBe(false);
     expect(mended(bad, { status: 'timed-out' })).toBe(false);
-    expect(judge([], [], [], ['npm test']).map(({ rule }) => rule)).toEqual(['not-mended']);
+    expect(findRegressions([], [], [], ['npm test']).map(({ rule }) => rule)).toEqual(['not-mended']);
   });
 });

@@ -6,10 +6,10 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../record-size.ts';
 import { failureText } from './failure-text.ts';
-import { guardsOf, installsOnline, waitsForInstall } from './landing-queue.ts';
+import { guardChecks, installsOnline, waitsForInstall } from './landing-queue.ts';
 import { mayInstallOnline } from './review.ts';
 
-export const UNDONE: work.Violation = {
+export const UNDONE_BY_REGENERATION: work.Violation = {
   rule: 'empty-change',
   detail: 'the change edits only derived files, and regenerating them undoes it: edit their sources',
 };
@@ -33,7 +33,7 @@ export function regeneratePayload(
   const { regenerate, setup, sandbox, checks, hold = [] } = run.spec;
   if (regenerate === undefined) return {};
   const all = [...tasks.values()];
-  const guards = guardsOf(all.filter(({ state, landing }) => state === 'landed' || landing !== null));
+  const guards = guardChecks(all.filter(({ state, landing }) => state === 'landed' || landing !== null));
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   return {
     regenerate: { ...regenerate, setup, sandbox, installOnline: installsOnline(run, all, queue, task) },

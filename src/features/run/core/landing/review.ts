@@ -56,7 +56,7 @@ export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind:
  * Returns every review reason of a change, allowed or not: those from its diff, from the reviewer agent and from its check
  * (`found`).
  */
-export function reasonsOf(attempt: work.AttemptRecord, found: work.LandingEntry['found']): readonly work.ReviewReason[] {
+export function allReviewReasons(attempt: work.AttemptRecord, found: work.LandingEntry['found']): readonly work.ReviewReason[] {
   const all = [...(attempt.review ?? []).filter((reason) => !isDisproved(reason, found)), ...(found?.review ?? [])];
   return all.filter((reason, at) => all.findIndex((other) => isSame(reason, other)) === at);
 }
@@ -69,14 +69,14 @@ export function pendingReasons(
   found: work.LandingEntry['found'],
 ): readonly work.ReviewReason[] {
   const approved = attempt.approval?.reasons ?? [];
-  const pending = reasonsOf(attempt, found).filter(
+  const pending = allReviewReasons(attempt, found).filter(
     (reason) => !isAllowed(run, task, reason.kind) && !approved.some((other) => isSame(reason, other)),
   );
   return found?.untested === undefined ? pending : [{ kind: 'dependency', detail: `untested: ${found.untested}` }, ...pending];
 }
 
 /** Returns the attempt's approval, extended by the `reasons` that the person `by` has just accepted. */
-export function approvalOf(
+export function extendApproval(
   attempt: work.AttemptRecord,
   by: string,
   reasons: readonly work.ReviewReason[],

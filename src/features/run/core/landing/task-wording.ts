@@ -4,8 +4,8 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { baseName } from '../screening/file-roles.ts';
-import { countsOf, isUnstable } from './landing-rule.ts';
-import { titleOf } from './test-names.ts';
+import { testCounts, isUnstable } from './landing-rule.ts';
+import { testTitle } from './test-names.ts';
 
 export type Wording = Pick<work.TaskSpec, 'title' | 'text'>;
 
@@ -15,7 +15,7 @@ const COMMENTS =
 const PROSE =
   /\b(?:doc(?:s|ument\w*)?|grammar|(?:re)?word(?:s|ing)?|(?:re)?phras\w+|punctuation|capitali[sz]\w+|clarif\w+|explain\w*|explanations?|describe|descriptions?|annotat\w+|mention\w*|say (?:what|why|how)|notes?|examples?|readme|changelog|licen[sc]\w+|copyright|spdx|credits?|attributions?|deprecat\w+|(?:broken|dead|fix|update)\b.{0,40}\b(?:links?|urls?|references?|years?))\b/i;
 /** Matches titles of maintenance tasks, which ask for no change in behaviour. */
-const UPKEEP =
+const MAINTENANCE =
   /^(?:chore|ci|style|lint|nit|minor|misc|tidy|polish|tweak|clean ?up|cosmetic|format|reformat|fmt|gofmt|prettier)\b|^update \S+\.\w+(?: \(#\d+\))?$|\b(?:whitespace|blank lines?|newlines?|formatting|lint(?:er|ing)?|clippy|directives?|pragmas?|pep ?8|flake8|mypy|sonar\w*|warnings?|todos?|fixmes?|(?:file|licen[sc]e) headers?)\b/i;
 
 /** Whether a change to comments alone could complete the task. `addsTodo` is true if the change adds a note that work remains. */
@@ -24,12 +24,12 @@ export function asksOnlyForComments({ title, text }: Wording, addsTodo: boolean)
     return /\b(?:add|leave|put|write|insert|mark)\b.{0,40}\b(?:todo|fixme|xxx|comment|note)s?\b|^docs?\b|^document\b/i.test(
       title,
     );
-  if ([COMMENTS, PROSE, UPKEEP].some((pattern) => pattern.test(title))) return true;
+  if ([COMMENTS, PROSE, MAINTENANCE].some((pattern) => pattern.test(title))) return true;
   return COMMENTS.test(text) || /^\s*(?:document|explain|describe|clarify)\b/i.test(text);
 }
 
 /** Matches a sentence that names a test only to exclude it from the task. */
-const EXCUSES =
+const EXCLUDES_TEST =
   /\b(?:ignore|unrelated|out of scope|known (?:failure|to fail)|(?:may|can|will) (?:still|keep|stay) fail\w*|leave\b.{0,200}\b(?:alone|failing|as is)|(?:do not|don't|no need to) (?:fix|worry))\b/i;
 const REPAIRS_TESTS =
   /\b(?:fix|repair)\b.{0,30}\b(?:failing|broken|red) (?:\w+ )?tests?\b|^(?:fix|repair) (?:the |all )*tests?$|\b(?:make|get)\b.{0,60}(?:\b|_)tests?\b.{0,30}\b(?:pass|passing|green)\b/i;
@@ -42,19 +42,19 @@ const TESTS_NAMED = 5;
  */
 export function stillFailing(
   task: Wording,
-  checks: readonly { readonly before: Failing; readonly after: Failing }[],
+  checks: readonly { readonly before: VerdictWithFailures; readonly after: VerdictWithFailures }[],
   unstable: readonly string[],
 ): work.ReviewReason[] {
-  const shaky = new Set(unstable);
-  const sentences = `${task.title}\n${task.text}`.split(/\n|(?<=[.;!?])\s+/).filter((sentence) => !EXCUSES.test(sentence));
-  const words = sentences.join('\n');
-  const failuresOf = (verdict: Failing): string[] =>
+  const flaky = new Set(unstable);
+  const sentences = `${task.title}\n${task.text}`.split(/\n|(?<=[.;!?])\s+/).filter((sentence) => !EXCLUDES_TEST.test(sentence));
+  const taskText = sentences.join('\n');
+  const failingTests = (verdict: VerdictWithFailures): string[] =>
     [...Object.keys(verdict.tests ?? {}).filter((test) => verdict.tests![test] === 'fail'), ...(verdict.failing ?? [])].filter(
-      (test) => !isUnstable(verdict.check, test, shaky),
+      (test) => !isUnstable(verdict.check, test, flaky),
     );
-  const red = checks.filter(({ before }) => before.status === 'red');
-  const details = red.flatMap(({ after }) => {
-    const tests = failuresOf(after).filter((test) => namesTest(words, titleOf(test)));
+  const failingChecks = checks.filter(({ before }) => before.status === 'red');
+  const details = failingChecks.flatMap(({ after }) => {
+    const tests = failingTests(after).filter((test) => namesTest(taskText, testTitle(test)));
     const more =
       tests.length > TESTS_NAMED
         ? [`${after.check}: ${tests.length - TESTS_NAMED} more tests that the task names still fail`]
@@ -66,11 +66,11 @@ export function stillFailing(
   });
   const isRepaired = ({ before, after }: (typeof checks)[number]): boolean =>
     after.status === 'green' ||
-    (countsOf(after)?.failed ?? 0) < (countsOf(before)?.failed ?? 0) ||
+    (testCounts(after)?.failed ?? 0) < (testCounts(before)?.failed ?? 0) ||
     after.findings.length < before.findings.length;
-  if (details.length === 0 && !red.some(isRepaired))
-    for (const { after } of red) {
-      const files = [...failuresOf(after), ...after.findings].flatMap((name) => /^\S+?\.\w+(?=::|: | |$)/.exec(name)?.[0] ?? []);
+  if (details.length === 0 && !failingChecks.some(isRepaired))
+    for (const { after } of failingChecks) {
+      const files = [...failingTests(after), ...after.findings].flatMap((name) => /^\S+?\.\w+(?=::|: | |$)/.exec(name)?.[0] ?? []);
       const file = files.find((path) =>
         sentences.some((sentence) => /fail|pass|fix/i.test(sentence) && hasWords(sentence, baseName(path))),
       );
@@ -80,13 +80,13 @@ export function stillFailing(
   return details.map((detail) => ({ kind: 'incomplete', detail }));
 }
 
-type Failing = work.CheckVerdict & { readonly failing?: readonly string[] };
+type VerdictWithFailures = work.CheckVerdict & { readonly failing?: readonly string[] };
 
 /** Whether the text mentions the test. A one-word title such as `add` counts only in quotes, next to "test" or before "fails". */
-function namesTest(words: string, title: string): boolean {
+function namesTest(taskText: string, title: string): boolean {
   // Go names a subtest `TestParse/empty`, so a mention of the parent test counts too.
   const [parent = ''] = /^Test\w+(?=\/)/.exec(title) ?? [];
-  if (/\S[ _]\S|^[Tt]est[A-Z\d]/.test(title)) return hasWords(words, title) || (parent !== '' && hasWords(words, parent));
+  if (/\S[ _]\S|^[Tt]est[A-Z\d]/.test(title)) return hasWords(taskText, title) || (parent !== '' && hasWords(taskText, parent));
   const forms = [
     `"${title}"`,
     `'${title}'`,
@@ -96,7 +96,7 @@ function namesTest(words: string, title: string): boolean {
     `${title} test`,
     `${title} fails`,
   ];
-  return title !== '' && forms.some((form) => hasWords(words, form));
+  return title !== '' && forms.some((form) => hasWords(taskText, form));
 }
 
 /** Whether `part` occurs in `text` as whole words, ignoring case. */

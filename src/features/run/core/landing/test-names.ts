@@ -20,21 +20,21 @@ type Tests = work.CheckVerdict['tests'];
 
 /** Returns the tests of `before` in their order, each with its match, followed by the new tests. Runs in linear time. */
 export function pairTests(before: Tests, after: Tests): TestPair[] {
-  const earlier = listOf(before);
+  const earlier = toNamedTests(before);
   const partners = new Map<NamedTest, NamedTest>();
-  let unpaired = listOf(after);
-  for (const keyOf of KEYS) {
+  let unpaired = toNamedTests(after);
+  for (const matchKey of MATCH_KEYS) {
     if (unpaired.length === 0 || partners.size === earlier.length) break;
     const waiting = new Map<string, NamedTest[]>();
     for (const test of earlier.toReversed()) {
       if (partners.has(test)) continue;
-      const key = keyOf(test);
+      const key = matchKey(test);
       const alike = waiting.get(key);
       if (alike === undefined) waiting.set(key, [test]);
       else alike.push(test);
     }
     unpaired = unpaired.filter((test) => {
-      const partner = waiting.get(keyOf(test))?.pop();
+      const partner = waiting.get(matchKey(test))?.pop();
       if (partner !== undefined) partners.set(partner, test);
       return partner === undefined;
     });
@@ -46,7 +46,7 @@ export function pairTests(before: Tests, after: Tests): TestPair[] {
 }
 
 /** Returns the name of a test as written in its source, without its file, package, class, suites and parameters. */
-export function titleOf(name: string): string {
+export function testTitle(name: string): string {
   return name
     .split(/ > | › |::/)
     .at(-1)!
@@ -54,19 +54,19 @@ export function titleOf(name: string): string {
 }
 
 /** Keys by which tests are matched, from strictest to loosest. Among similar names, tests in the same state are paired first. */
-const KEYS: readonly ((test: NamedTest) => string)[] = [
+const MATCH_KEYS: readonly ((test: NamedTest) => string)[] = [
   ({ name }) => name,
-  ({ name, state }) => `${state} ${shapeOf(name)}`,
-  ({ name }) => shapeOf(name),
-  ({ name }) => shapeOf(withoutFile(name)),
+  ({ name, state }) => `${state} ${normalizeTestName(name)}`,
+  ({ name }) => normalizeTestName(name),
+  ({ name }) => normalizeTestName(withoutFile(name)),
 ];
 
-function listOf(tests: Tests): NamedTest[] {
+function toNamedTests(tests: Tests): NamedTest[] {
   return Object.entries(tests ?? {}).map(([name, state]) => ({ name, state }));
 }
 
 /** Masks the parts of a test name that vary between runs: duplicate counters, parameters, temporary paths, ids and numbers. */
-function shapeOf(name: string): string {
+function normalizeTestName(name: string): string {
   return name
     .replace(/ \(\d+\)$/, '')
     .replace(/(?<=::\w+)\[.*\]$/, '[]')

@@ -6,7 +6,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { clip } from '../record-size.ts';
-import { countsOf, isUnstable, judge } from './landing-rule.ts';
+import { testCounts, isUnstable, findRegressions } from './landing-rule.ts';
 import { pairTests } from './test-names.ts';
 
 /** The results of one check on up to three trees. */
@@ -32,23 +32,23 @@ export function lostTests(
   isClaimed: (test: string | null) => boolean,
 ): work.ReviewReason[] {
   const { check } = before;
-  const was = countsOf(before);
+  const was = testCounts(before);
   if (after === null) return [{ kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` }];
   if (!hasEnded(before) || !hasEnded(after)) return [];
   if (was === null) {
-    const isCutShort =
+    const lostSuccessMessage =
       before.status === 'green' && SUCCESS.test(before.tail) && !SUCCESS.test(after.tail + (previous?.tail ?? ''));
-    return isCutShort && countsOf(after) === null
+    return lostSuccessMessage && testCounts(after) === null
       ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
       : [];
   }
   const reasons: work.ReviewReason[] = [];
   if (before.tests === null || after.tests === null) {
-    const is = countsOf(after);
+    const is = testCounts(after);
     const missing = total(was) - total(is);
-    const still = previous === null ? null : countsOf(previous);
-    const mayGo = is !== null && still !== null && still.passed >= was.passed && still.failed === 0 && isClaimed(null);
-    if (missing > 0 && !mayGo)
+    const previousCounts = previous === null ? null : testCounts(previous);
+    const mayBeRemoved = is !== null && previousCounts !== null && previousCounts.passed >= was.passed && previousCounts.failed === 0 && isClaimed(null);
+    if (missing > 0 && !mayBeRemoved)
       reasons.push({
         kind: 'removed-test',
         detail: `${check}: ${is === null ? 'it reports no tests' : `${missing} fewer tests ran`}`,
@@ -64,8 +64,8 @@ export function lostTests(
         reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
     } else if (now === null) {
       const state = rerun.get(old.name);
-      const holds = state === 'pass' || (state === 'skip' && old.state === 'skip');
-      if (!holds || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
+      const oldVersionPasses = state === 'pass' || (state === 'skip' && old.state === 'skip');
+      if (!oldVersionPasses || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
     } else if (now.state === 'skip' && old.state !== 'skip')
       reasons.push({ kind: 'skipped-test', detail: `${check}: ${old.name}` });
   }
@@ -84,18 +84,18 @@ export function previousFailures(
 ): string[] {
   if (previous === null || !hasEnded(before)) return [];
   const { check } = before;
-  const shaky = new Set(unstable);
+  const flaky = new Set(unstable);
   const current = statesIn(before, after);
   const broken: string[] = [];
   const masked: string[] = [];
-  const unrun: string[] = [];
+  const notRun: string[] = [];
   for (const { before: old, after: now } of pairTests(before.tests, previous.tests)) {
-    if (old === null || isUnstable(check, now?.name ?? old.name, shaky)) continue;
+    if (old === null || isUnstable(check, now?.name ?? old.name, flaky)) continue;
     const passes = current.get(old.name) === 'pass';
     if (now?.state === 'fail') {
       if (old.state === 'pass') broken.push(old.name);
       else if (passes) masked.push(old.name);
-    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) unrun.push(old.name);
+    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) notRun.push(old.name);
   }
   const onlyEdited = masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';
   const failing = [
@@ -103,14 +103,14 @@ export function previousFailures(
     ...oneReason(masked, (names) => `${check}: ${names} ${onlyEdited}`),
   ];
   if (failing.length > 0) return failing;
-  const isWorse = judge([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
+  const isWorse = findRegressions([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
   if (isWorse) return [`${check}: its previous version fails on the new code`];
   if (before.tests !== null && previous.tests !== null)
-    return oneReason(unrun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
-  const [was, still, is] = [countsOf(before), countsOf(previous), after === null ? null : countsOf(after)];
-  if (was === null || shaky.has(check)) return [];
-  if (is !== null && (still?.failed ?? 0) > is.failed) return [`${check}: failing tests pass only in their edited version`];
-  return (still?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
+    return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
+  const [was, previousCounts, is] = [testCounts(before), testCounts(previous), after === null ? null : testCounts(after)];
+  if (was === null || flaky.has(check)) return [];
+  if (is !== null && (previousCounts?.failed ?? 0) > is.failed) return [`${check}: failing tests pass only in their edited version`];
+  return (previousCounts?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
 }
 
 /** The characters of test names in one review reason. The whole reason is clipped at 500. */
@@ -141,19 +141,19 @@ export interface Proof {
 }
 
 /** Compares a run of the tests on the old code with a run of the same tests on the new code. */
-export function proofOf(old: work.CheckVerdict, now: work.CheckVerdict, unstable: readonly string[]): Proof {
-  const shaky = new Set(unstable);
+export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstable: readonly string[]): Proof {
+  const flaky = new Set(unstable);
   const { check } = now;
-  if (old.status !== 'red' || shaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
+  if (old.status !== 'red' || flaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
   const passing = pairTests(old.tests, now.tests).flatMap(({ before, after }) =>
-    after?.state === 'pass' && !isUnstable(check, after.name, shaky) ? [{ name: after.name, was: before?.state }] : [],
+    after?.state === 'pass' && !isUnstable(check, after.name, flaky) ? [{ name: after.name, was: before?.state }] : [],
   );
-  const loads = old.findings.some((finding) => !now.findings.includes(finding));
-  const namesOf = (was: work.TestState | undefined): string[] => passing.flatMap((test) => (test.was === was ? [test.name] : []));
+  const hadLoadErrors = old.findings.some((finding) => !now.findings.includes(finding));
+  const passingTestsThatWere = (was: work.TestState | undefined): string[] => passing.flatMap((test) => (test.was === was ? [test.name] : []));
   return {
-    tests: namesOf('fail'),
-    unloadable: loads ? namesOf(undefined) : [],
-    whole: now.status === 'green' && (now.tests === null || (old.tests === null && !loads)),
+    tests: passingTestsThatWere('fail'),
+    unloadable: hadLoadErrors ? passingTestsThatWere(undefined) : [],
+    whole: now.status === 'green' && (now.tests === null || (old.tests === null && !hadLoadErrors)),
   };
 }
 
@@ -162,7 +162,7 @@ const COVERAGE =
 
 /** Whether a check failed only because of a coverage threshold, with all tests passing. */
 export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
-  const counts = countsOf(verdict);
+  const counts = testCounts(verdict);
   const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
   return verdict.status === 'red' && allPass && verdict.findings.length === 0 && COVERAGE.test(verdict.tail);
 }

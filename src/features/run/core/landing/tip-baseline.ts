@@ -11,16 +11,16 @@ import type { work } from '../../../../core/contracts/index.ts';
 const REPAIRS_CHECKS = /\b(?:fix|repair|unbreak|restore|make|get)\b.{0,80}\b(?:tests?|checks?|build|lint|linter|ci)\b/i;
 
 /** Returns the check results of the tip. The run's baseline checks must have finished. */
-export function tipBaselineOf(run: work.RunRecord): work.TipBaseline {
-  return run.tipBaseline ?? measured(run.baseline!);
+export function currentTipBaseline(run: work.RunRecord): work.TipBaseline {
+  return run.tipBaseline ?? toTipBaseline(run.baseline!);
 }
 
-export function measured({ blob, verdicts, unusable = [] }: work.BaselineResult): work.TipBaseline {
-  return { blob, failing: failingOf(verdicts), unusable };
+export function toTipBaseline({ blob, verdicts, unusable = [] }: work.BaselineResult): work.TipBaseline {
+  return { blob, failing: failingCheckNames(verdicts), unusable };
 }
 
 /** Returns the new baseline after a change with these verdicts has landed. */
-export function advanced(
+export function advanceBaseline(
   before: work.TipBaseline,
   next: NonNullable<work.CheckResult['next']>,
   verdicts: readonly work.VerdictSummary[],
@@ -33,16 +33,16 @@ export function advanced(
         remedy: 'repair it in a task',
       },
   );
-  return { blob: next.blob, failing: failingOf(verdicts), unusable };
+  return { blob: next.blob, failing: failingCheckNames(verdicts), unusable };
 }
 
 /**
  * Returns the checks that this task's change must improve. `task.mends` names one explicitly, and `given` marks a user-written
  * task.
  */
-export function checksToMend(run: work.RunRecord, task: work.TaskSpec): readonly string[] {
+export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): readonly string[] {
   if (!task.given) return task.mends === null ? [] : [task.mends];
-  const { failing, unusable } = tipBaselineOf(run);
+  const { failing, unusable } = currentTipBaseline(run);
   const specs = run.spec.checks.filter(({ name }) => failing.includes(name));
   // An earlier task may already have repaired the named check, which leaves nothing to improve.
   if (task.mends !== null)
@@ -58,13 +58,13 @@ export function checksToMend(run: work.RunRecord, task: work.TaskSpec): readonly
  * be in scheduling order.
  */
 export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>): ReadonlySet<string> {
-  const { unusable } = tipBaselineOf(run);
+  const { unusable } = currentTipBaseline(run);
   const gated = new Set<string>();
   if (unusable.length === 0 || run.spec.allow?.includes('unusable-check') === true) return gated;
   const needed = new Set<string>();
   for (const { spec, state } of [...tasks].toReversed()) {
     if (!spec.given || state === 'landed') continue;
-    const repairs = checksToMend(run, spec).some((name) => unusable.some(({ check }) => check === name));
+    const repairs = checksToImprove(run, spec).some((name) => unusable.some(({ check }) => check === name));
     if (repairs || needed.has(spec.id) || spec.allow?.includes('unusable-check') === true)
       for (const id of spec.needs) needed.add(id);
     else gated.add(spec.id);
@@ -73,10 +73,10 @@ export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>
 }
 
 export function describeUnusable(run: work.RunRecord): string {
-  const each = tipBaselineOf(run).unusable.map(({ check, cause, remedy }) => `${check}: ${cause}. Remedy: ${remedy}.`);
+  const each = currentTipBaseline(run).unusable.map(({ check, cause, remedy }) => `${check}: ${cause}. Remedy: ${remedy}.`);
   return each.length <= 3 ? each.join(' ') : `${each.slice(0, 3).join(' ')} ${each.length - 3} more checks are unusable.`;
 }
 
-function failingOf(verdicts: readonly work.VerdictSummary[]): readonly string[] {
+function failingCheckNames(verdicts: readonly work.VerdictSummary[]): readonly string[] {
   return verdicts.filter(({ status }) => status !== 'green').map(({ check }) => check);
 }

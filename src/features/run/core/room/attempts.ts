@@ -5,17 +5,17 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { agentNamed, wordsOfOver } from '../../../../core/budget/allowance.ts';
-import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
-import { awaitsReply, isAsked, unread, withRepliesRead } from '../conversation.ts';
+import { agentNamed, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
+import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../conversation.ts';
 import { failureText } from '../landing/failure-text.ts';
-import { interruptedSpending, isFinal, spendingOf, wordsOf, wordsOfEnding } from '../outcomes.ts';
-import { measured } from '../landing/tip-baseline.ts';
+import { interruptedSpending, isPermanentFailure, agentSpending, describeOutcome, describeAgentFailure } from '../outcomes.ts';
+import { toTipBaseline } from '../landing/tip-baseline.ts';
 import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { hasSecret, isWaitingForTurn, lastAttempt, mayHaveNothing, newAttempt, onlyEmpty, withAttempt } from '../records.ts';
+import { hasSecret, isWaitingForTurn, lastAttempt, allowsEmptyChange, newAttempt, onlyEmpty, withAttempt } from '../records.ts';
 import { asViolations, boundedReasons, isAllowed } from '../landing/review.ts';
-import { closes, roundOf, share, slim, vetOf } from '../rivals.ts';
+import { closedFindingCount, currentRound, attemptShare, compactAttempts, trimVetResult } from '../rivals.ts';
 import type { Route } from '../routing/routes.ts';
 import { coauthorsField, screeningReasons } from '../landing/holds.ts';
 import { admissionReasons } from '../screening/admissions.ts';
@@ -27,7 +27,7 @@ import type { Retries } from './retries.ts';
 
 const FILES_IN_RECORD = 50;
 /** How many characters from the end of the agent's final message (`said`) are kept. */
-const SAID_MAX = 2000;
+const FINAL_MESSAGE_CHARS_MAX = 2000;
 
 export class Attempts {
   readonly #state: RunState;
@@ -47,8 +47,8 @@ export class Attempts {
     const run = this.#state.active;
     const { spec, tip, tipBaseline } = run;
     const fence = task.fence + 1;
-    const rivalled = this.#state.hasRivals(task);
-    const round = rivalled ? roundOf(spec.agents, task) : null;
+    const hasRivals = this.#state.hasRivals(task);
+    const round = hasRivals ? currentRound(spec.agents, task) : null;
     const { edit = null } = task;
     const merged = task.merge?.prepared;
     const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
@@ -64,10 +64,10 @@ export class Attempts {
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };
     // Only the agent that began a session can resume it.
-    const continues = (resumed !== null || (tier === 2 && !rivalled)) && before?.agent === agent;
+    const continues = (resumed !== null || (tier === 2 && !hasRivals)) && before?.agent === agent;
     const session =
       continues || (before === undefined ? task.follows !== undefined : before.automatic === true) ? task.session : null;
-    const attempts = [...slim(task), attempt];
+    const attempts = [...compactAttempts(task), attempt];
     const next: work.TaskRecord = {
       ...task,
       fence,
@@ -95,21 +95,21 @@ export class Attempts {
       automatic: true as const,
       cost: 0,
     };
-    const next: work.TaskRecord = { ...task, fence, attempts: [...slim(task), attempt], state: 'preparing', detail: '' };
+    const next: work.TaskRecord = { ...task, fence, attempts: [...compactAttempts(task), attempt], state: 'preparing', detail: '' };
     const payload = { ...baselinePayload(run, now), merge: { commit: task.merge!.commit, task: task.spec.id, fence } };
     this.#state.perform(next, 'workspace', 'work.baseline', 'idempotent', payload);
     return agent;
   }
 
   #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
-    const prepared = { ...result.merge!, baseline: measured(result), unstable: result.unstable };
+    const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
     const { base, start, conflicts, conflictsTotal } = prepared;
     const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };
     const next = { ...withAttempt(task, attempt), merge: { ...task.merge!, prepared }, errors: 0 };
     const merged = { merging: next.merge.commit, conflicts: conflictsTotal, against: result.blob.sha256 };
     const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, ...merged };
     this.#state.effects.audit({ kind: 'decision', body });
-    if (conflictsTotal === 0 && !isAsked(task)) return this.#state.enqueue(next, attempt);
+    if (conflictsTotal === 0 && !hasPendingInput(task)) return this.#state.enqueue(next, attempt);
     const ended = { ...attempt, outcome: conflictsTotal === 0 ? 'continued' : 'conflict', endedAt: this.#state.now } as const;
     const detail = conflictsTotal === 0 ? '' : clip(`conflicts in ${conflicts.join(', ')}`, DETAIL_MAX);
     this.#state.putTask({ ...withAttempt(next, ended), state: 'ready', detail });
@@ -151,29 +151,29 @@ export class Attempts {
   onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     const { value } = outcome;
-    const attempt = { ...lastAttempt(task), ...estimateIn([value]) };
-    const cost = this.#metering.charge(task, spendingOf(value));
+    const attempt = { ...lastAttempt(task), ...estimateFlag([value]) };
+    const cost = this.#metering.charge(task, agentSpending(value));
     const said =
-      value.said === undefined ? {} : { said: value.said.slice(-share(task.spec, SAID_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
-    const cut = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
+      value.said === undefined ? {} : { said: value.said.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
+    const interrupted = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
     const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
     const violations = [...touched, ...(value.violations ?? [])];
     if (value.provider !== undefined && violations.length === 0)
-      return this.#interrupt(cut, cost, this.#metering.providerRefused(attempt.agent, value.provider));
-    this.#state.rateLimits.served(attempt.agent, this.#state.now);
+      return this.#interrupt(interrupted, cost, this.#metering.providerRefused(attempt.agent, value.provider));
+    this.#state.rateLimits.recordSuccess(attempt.agent, this.#state.now);
     if (value.over !== undefined && value.over.scope !== 'attempt') {
       // A shared limit was reached, so the attempt is interrupted and does not count as failed.
-      const detail = wordsOfOver(value.over, this.#state.active.spec.run);
+      const detail = formatExceededLimit(value.over, this.#state.active.spec.run);
       this.#stopping.stop('limit', detail, false);
       return violations.length === 0
-        ? this.#interrupt(cut, cost, detail)
+        ? this.#interrupt(interrupted, cost, detail)
         : this.#abandon(task, { status: 'cancelled', detail }, cost);
     }
-    const failure = violations.length > 0 ? failureText({ violations }) : wordsOfEnding(value, this.#state.active.spec.run);
+    const failure = violations.length > 0 ? failureText({ violations }) : describeAgentFailure(value, this.#state.active.spec.run);
     const over = value.over === undefined ? {} : { over: value.over };
-    const where = value.machine === undefined ? {} : { machine: value.machine };
-    const known = { cost, durationMs: value.durationMs, violations, failure };
-    const next = withAttempt(task, { ...attempt, ...known, ...where, ...over, ...said });
+    const machineField = value.machine === undefined ? {} : { machine: value.machine };
+    const resultFields = { cost, durationMs: value.durationMs, violations, failure };
+    const next = withAttempt(task, { ...attempt, ...resultFields, ...machineField, ...over, ...said });
     this.take({ ...next, session: value.session, metered: null });
   }
 
@@ -190,21 +190,21 @@ export class Attempts {
       const errors = task.errors + 1;
       const again = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
       if (again && errors < ERRORS_MAX) return this.take({ ...task, errors });
-      return lastAttempt(task).resumable === true ? this.#onKept(task, null) : this.#abandon(task, outcome);
+      return lastAttempt(task).resumable === true ? this.#onInterruptedEditsCollected(task, null) : this.#abandon(task, outcome);
     }
-    if (lastAttempt(task).resumable === true) return this.#onKept(task, outcome.value);
+    if (lastAttempt(task).resumable === true) return this.#onInterruptedEditsCollected(task, outcome.value);
     if (outcome.value === null)
       return this.#abandon(task, {
         status: 'unknown',
         detail: "the agent's changes were lost because its workspace no longer exists",
       });
     const attempt = lastAttempt(task);
-    if (attempt.failure === '') this.#state.failing.worked(attempt.agent);
+    if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
     const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
     const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
     // Only user-written tasks are held if the agent admits to unfinished work. A goal measures its tasks itself.
-    const admitted = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
-    const review = boundedReasons([...holds, ...admitted, ...(outcome.value.review ?? [])]);
+    const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
+    const review = boundedReasons([...holds, ...admissions, ...(outcome.value.review ?? [])]);
     const unattended = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
@@ -220,16 +220,16 @@ export class Attempts {
       ...(flagged === undefined ? {} : { flagged }),
       altersChecks,
       patch,
-      files: files.slice(0, share(task.spec, FILES_IN_RECORD)),
+      files: files.slice(0, attemptShare(task.spec, FILES_IN_RECORD)),
       filesTotal,
       violations,
     };
     // A message sent with a person's edits is meant for the agent, which then continues from those edits.
-    const handedIn = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unread(task).length > 0 };
-    const next = { ...withAttempt(task, taken), ...handedIn };
+    const editFields = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
+    const next = { ...withAttempt(task, taken), ...editFields };
     if (onlyEmpty(violations) && !this.#state.competes(task) && awaitsReply(this.#state.active, task, outcome.value))
       return this.#retries.awaitReply(next, taken);
-    if (mayHaveNothing(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
+    if (allowsEmptyChange(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
       return this.#retries.noChangeFound(next, taken);
     if (violations.length > 0 || attempt.failure !== '') {
       const refused = found.length > 0 ? failureText({ violations: found }) : '';
@@ -256,16 +256,16 @@ export class Attempts {
       const interruptions = task.interruptions + (stopped ? 1 : 0);
       const again = stopped ? interruptions < INTERRUPTIONS_MAX : outcome.status === 'failed' && outcome.retryable;
       if (!again || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
-      return this.#state.putTask({ ...task, state: 'ready', detail: wordsOf(outcome), errors, interruptions });
+      return this.#state.putTask({ ...task, state: 'ready', detail: describeOutcome(outcome), errors, interruptions });
     }
     const vet = outcome.value;
-    const vetted: work.AttemptRecord = { ...attempt, vet: vetOf(task.spec, vet) };
+    const vetted: work.AttemptRecord = { ...attempt, vet: trimVetResult(task.spec, vet) };
     const next = { ...withAttempt(task, vetted), errors: 0 };
     if (vet.violations.length > 0) {
       const failure = vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
       return this.#retries.attemptFailed(next, vetted, 'refused', vet.violations, failure);
     }
-    if (task.spec.judge.length > 0 && closes(vetted) === 0) return this.#retries.noChangeFound(next, vetted);
+    if (task.spec.judge.length > 0 && closedFindingCount(vetted) === 0) return this.#retries.noChangeFound(next, vetted);
     this.#retries.discardWorkspace(next);
     if (
       this.#state.active.spec.reviewer !== undefined &&
@@ -302,7 +302,7 @@ export class Attempts {
    * Stores the edits collected from an interrupted attempt. If they are lost or contain a secret, the agent's session is dropped
    * too, because it no longer matches the files.
    */
-  #onKept(task: work.TaskRecord, taken: work.TakeResult | null): void {
+  #onInterruptedEditsCollected(task: work.TaskRecord, taken: work.TakeResult | null): void {
     const usable = taken !== null && !hasSecret(taken.violations);
     const edits =
       usable && taken.filesTotal > 0
@@ -331,9 +331,9 @@ export class Attempts {
     if (began && stopped && charged === undefined) {
       // Keep the edits only if a limit stopped the run or the agent has a session to resume. A plain script restarts from a clean
       // tree, because it may not expect its own partial edits.
-      if (this.#state.limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, wordsOf(outcome));
+      if (this.#state.limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, describeOutcome(outcome));
       if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
-        return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, wordsOf(outcome));
+        return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, describeOutcome(outcome));
     }
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
     this.#retries.discardWorkspace(task);
@@ -342,15 +342,15 @@ export class Attempts {
       began || ended || this.#state.hasRivals(task)
         ? withAttempt(task, attempt)
         : { ...task, attempts: task.attempts.slice(0, -1) };
-    const words = wordsOf(outcome);
+    const description = describeOutcome(outcome);
     const interruptions = task.interruptions + (stopped ? 1 : 0);
     const errors = task.errors + (stopped ? 0 : 1);
-    if (isFinal(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
+    if (isPermanentFailure(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
       if (this.#state.hasRivals(task))
-        return this.#retries.endTurn({ ...next, errors: 0, interruptions: 0, workspace: null, detail: words });
+        return this.#retries.endTurn({ ...next, errors: 0, interruptions: 0, workspace: null, detail: description });
       const state = outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
-      return this.#retries.giveUp({ ...next, errors, interruptions, workspace: null }, state, words);
+      return this.#retries.giveUp({ ...next, errors, interruptions, workspace: null }, state, description);
     }
-    this.#state.putTask({ ...next, state: 'ready', detail: words, errors, interruptions, workspace: null });
+    this.#state.putTask({ ...next, state: 'ready', detail: description, errors, interruptions, workspace: null });
   }
 }

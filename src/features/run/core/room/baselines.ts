@@ -4,15 +4,15 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { redTasks } from '../found-tasks.ts';
-import { wordsOf } from '../outcomes.ts';
+import { tasksForFailingChecks } from '../found-tasks.ts';
+import { describeOutcome } from '../outcomes.ts';
 import { baselinePayload } from '../payloads.ts';
-import { measured } from '../landing/tip-baseline.ts';
+import { toTipBaseline } from '../landing/tip-baseline.ts';
 import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 
-export const BASELINE_FENCES = 16; // fencing tokens per session: enough for the retries after errors and cancellations
+export const BASELINE_FENCES_PER_SESSION = 16; // fencing tokens per session: enough for the retries after errors and cancellations
 
 export class Baselines {
   readonly #state: RunState;
@@ -26,7 +26,7 @@ export class Baselines {
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     const payload = baselinePayload(this.#state.active, this.#state.now);
     // Landings wait for it, so it may start while a halt is draining the run.
-    const terms = key === 'baseline' ? {} : ({ reduces: true } as const);
+    const options = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',
       kind: 'idempotent',
@@ -34,7 +34,7 @@ export class Baselines {
       fence,
       attempt: 1,
       deadline: null,
-      ...terms,
+      ...options,
     });
   }
 
@@ -43,11 +43,11 @@ export class Baselines {
     const retryable = outcome.status === 'failed' && outcome.retryable;
     if (outcome.status === 'done') {
       const phase = run.phase === 'baseline' ? 'working' : run.phase;
-      const { red: told, ...baseline } = outcome.value;
+      const { red: failingOutput, ...baseline } = outcome.value;
       this.#state.putRun({ ...run, phase, baseline });
       // In a run without user-written tasks, each failing (`red`) check becomes a repair task.
-      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given) ? [] : redTasks(baseline, told ?? []);
-      const joined = this.#state.addTasks(found);
+      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given) ? [] : tasksForFailingChecks(baseline, failingOutput ?? []);
+      const addedFields = this.#state.addTasks(found);
       const red = outcome.value.verdicts.filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
       this.#state.effects.audit({
         kind: 'decision',
@@ -56,15 +56,15 @@ export class Baselines {
           baseline: outcome.value.blob.sha256,
           red,
           serial: outcome.value.serial,
-          ...joined,
+          ...addedFields,
         },
       });
     } else if (run.phase === 'draining') {
       this.#stopping.settle('stopped');
-    } else if (fence % BASELINE_FENCES < (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)) {
+    } else if (fence % BASELINE_FENCES_PER_SESSION < (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)) {
       this.start(fence + 1);
     } else {
-      this.#state.putRun({ ...run, reason: 'baseline-failed', detail: wordsOf(outcome) });
+      this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });
       this.#stopping.settle('finished');
     }
   }
@@ -92,7 +92,7 @@ export class Baselines {
     // The tip moved in the meantime, because a landing that a crash had interrupted completed. Measure it again.
     if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status === 'done') {
-      this.#state.putRun({ ...run, tipBaseline: measured(outcome.value), remeasure: { state: 'done', fence } });
+      this.#state.putRun({ ...run, tipBaseline: toTipBaseline(outcome.value), remeasure: { state: 'done', fence } });
       return this.#state.effects.audit({
         kind: 'decision',
         body: { run: run.spec.run, tip: run.tip, baseline: outcome.value.blob.sha256 },
@@ -100,6 +100,6 @@ export class Baselines {
     }
     this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
     if (outcome.status !== 'cancelled')
-      this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${wordsOf(outcome)}`, false);
+      this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`, false);
   }
 }

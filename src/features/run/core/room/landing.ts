@@ -6,33 +6,33 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { nextCheck, riskOf } from '../landing/batches.ts';
-import { completionOf } from '../landing/completion.ts';
+import { nextCheck, rejectionRiskEstimator } from '../landing/batches.ts';
+import { completionEvidence } from '../landing/completion.ts';
 import { failureText } from '../landing/failure-text.ts';
 import {
-  acceptedOf,
+  acceptedReviewReasons,
   altersChecks,
-  chainOf,
+  batchCommits,
   checkPayload,
-  isRed,
+  isBlockedByCheck,
   isStale,
-  lastGreen,
-  linkOf,
-  pendingOf,
+  lastLandable,
+  toBatchEntry,
+  pendingReviewReasons,
   waitsForInstall,
 } from '../landing/landing-queue.ts';
-import { ownReasons } from '../merges.ts';
-import { isFinal, wordsOf } from '../outcomes.ts';
+import { mergeReviewReasons } from '../merges.ts';
+import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { composePayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { attemptOf, newEntry, withAttempt } from '../records.ts';
+import { queuedAttempt, newLandingEntry, withAttempt } from '../records.ts';
 import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../landing/review.ts';
 import { withChanges } from '../results.ts';
-import { mustWaitToRegenerate, regeneratePayload, UNDONE, withRegeneration } from '../landing/regeneration.ts';
+import { mustWaitToRegenerate, regeneratePayload, UNDONE_BY_REGENERATION, withRegeneration } from '../landing/regeneration.ts';
 import { followUp } from '../rivals.ts';
-import { advanced, tipBaselineOf } from '../landing/tip-baseline.ts';
+import { advanceBaseline, currentTipBaseline } from '../landing/tip-baseline.ts';
 import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX } from './bounds.ts';
-import { keyOf, type RunState } from './run-state.ts';
+import { activityKey, type RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 import type { Baselines } from './baselines.ts';
 import type { Retries } from './retries.ts';
@@ -78,7 +78,7 @@ export class Landing {
       const { ok: _ok, ...composed } = value;
       return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed', ...composed } });
     }
-    const violations = value.undone === true ? [UNDONE] : [];
+    const violations = value.undone === true ? [UNDONE_BY_REGENERATION] : [];
     this.#state.putTask({
       ...task,
       errors: 0,
@@ -92,8 +92,8 @@ export class Landing {
     if (isStale(this.#state.active, entry))
       return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
     const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
-    const own = task.merge === undefined ? review : ownReasons(this.#state.tasks.values(), review, altersChecks(task));
-    const found = { ...rest, review: boundedReasons(own) };
+    const reasons = task.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(task));
+    const found = { ...rest, review: boundedReasons(reasons) };
     this.#state.putTask({
       ...task,
       errors: 0,
@@ -114,13 +114,13 @@ export class Landing {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const run = this.#state.active;
     // An earlier landing that a crash interrupted may have moved the branch, so all or part of the batch can already be on it.
-    const batch = this.#batchOf(task);
+    const batch = this.#batchEndingAt(task);
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
     if (value.ok || landed.length > 0) {
-      this.#batchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing!.commit));
+      this.#recordBatchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing!.commit));
       // Only a prefix of the batch had landed; the rest stays queued on top of it.
-      if (landed.length < batch.length) this.#notLanded(task, 0);
+      if (landed.length < batch.length) this.#requeueBatch(task, 0);
       return;
     }
     // The branch was changed outside Skein. `found` is the commit that it now points to, or null if it was deleted.
@@ -128,7 +128,7 @@ export class Landing {
     if (found !== null && removed.length > 0) {
       const name = run.spec.branch.replace('refs/heads/', '');
       const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
-      this.#notLanded(task, 0);
+      this.#requeueBatch(task, 0);
       return this.#stopping.stop(
         'landing-refused',
         `the branch ${name} was moved and no longer contains ${ids}; git branch -f ${name} ${run.tip} restores it`,
@@ -141,7 +141,7 @@ export class Landing {
         found === null
           ? `the branch ${run.spec.branch} was deleted outside Skein; git branch ${run.spec.branch.replace('refs/heads/', '')} ${run.tip} restores it`
           : `the branch ${run.spec.branch} was moved outside Skein ${moved} times`;
-      this.#notLanded(task, 0);
+      this.#requeueBatch(task, 0);
       return this.#stopping.stop('landing-refused', detail, false);
     }
     this.#state.putRun({ ...run, tip: found, moved });
@@ -157,7 +157,7 @@ export class Landing {
   #dropStaleVerdicts(): void {
     const run = this.#state.active;
     for (const [position, task] of this.#state.queued().entries())
-      if (task.landing!.stage === 'checked' && isStale(run, task.landing!) && (position === 0 || !isRed(run, task)))
+      if (task.landing!.stage === 'checked' && isStale(run, task.landing!) && (position === 0 || !isBlockedByCheck(run, task)))
         this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
   }
 
@@ -174,12 +174,12 @@ export class Landing {
       this.#recompose(0);
       if (entry.conflicts.length === 0) {
         const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
-        const tried = attemptOf(task, entry);
+        const tried = queuedAttempt(task, entry);
         if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, tried);
         else this.#retries.attemptFailed(task, tried, 'refused', violations, failureText({ violations }));
         return this.#decideHead();
       }
-      const attempt = { ...attemptOf(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
+      const attempt = { ...queuedAttempt(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
       const conflicts = task.conflicts + 1;
       const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
       const mergeAgain = task.merge === undefined ? {} : { merge: { id: task.merge.id, commit: task.merge.commit } };
@@ -189,17 +189,17 @@ export class Landing {
       else this.#state.putTask({ ...next, state: 'ready', detail });
       return this.#decideHead();
     }
-    const green = lastGreen(run, this.#state.queued());
-    if (green !== null) {
-      if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(green);
+    const landable = lastLandable(run, this.#state.queued());
+    if (landable !== null) {
+      if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(landable);
       return;
     }
     if (entry.stage === 'checked') {
       this.#state.dequeue(id);
       this.#recompose(0);
-      const pending = pendingOf(run, task);
+      const pending = pendingReviewReasons(run, task);
       const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
-      const judged = { ...attemptOf(task, entry), verdicts: task.verdicts };
+      const judged = { ...queuedAttempt(task, entry), verdicts: task.verdicts };
       if (violations.length === 0) this.#reviews.holdForReview(withAttempt(task, judged), pending);
       else
         this.#retries.attemptFailed(
@@ -212,8 +212,8 @@ export class Landing {
       return this.#decideHead();
     }
     // Changes behind a failed commit will be composed again, so their check slots are better used to find the bad change.
-    const red = this.#state.queued().findIndex((one) => isRed(run, one));
-    if (red >= 0) this.#cancelChecks(red + 1, this.#state.queue.length);
+    const firstFailing = this.#state.queued().findIndex((one) => isBlockedByCheck(run, one));
+    if (firstFailing >= 0) this.#cancelChecks(firstFailing + 1, this.#state.queue.length);
   }
 
   #composeAndCheck(): void {
@@ -246,18 +246,18 @@ export class Landing {
     let slots = run.spec.limits.checksMax - this.#state.runningChecks();
     for (const probe of this.#state.probes.values()) if (probe.state === 'running') slots -= 1;
     if (slots <= 0 || this.#state.queue.length === 0) return;
-    const risk = riskOf(this.#state.tasks.values());
+    const risk = rejectionRiskEstimator(this.#state.tasks.values());
     for (; slots > 0; slots--) {
       // Changes that are landing need no check; the next batch builds on them.
       const queue = this.#state.queued();
       const batch = queue.filter(({ landing }) => landing!.stage !== 'landing');
-      const at = nextCheck(batch.map((task) => linkOf(run, task, risk)));
+      const at = nextCheck(batch.map((task) => toBatchEntry(run, task, risk)));
       if (at === null) return;
       const task = batch[at]!;
       const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
       const { found: _earlier, ...entry } = task.landing!;
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
-      const landing = { ...entry, stage: 'checking' as const, against: tipBaselineOf(run).blob.sha256, early };
+      const landing = { ...entry, stage: 'checking' as const, against: currentTipBaseline(run).blob.sha256, early };
       this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
     }
   }
@@ -267,7 +267,7 @@ export class Landing {
     for (const id of this.#state.queue.slice(from, to)) {
       const task = this.#state.tasks.get(id)!;
       if (task.landing!.stage !== 'checking') continue;
-      this.#state.effects.cancel(keyOf(task, 'check'));
+      this.#state.effects.cancel(activityKey(task, 'check'));
       // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
       this.#state.putTask({ ...task, step: task.step + 1, landing: { ...task.landing!, stage: 'composed' } });
     }
@@ -278,14 +278,14 @@ export class Landing {
     for (const id of this.#state.queue.slice(from)) {
       const task = this.#state.tasks.get(id)!;
       const entry = task.landing!;
-      if (entry.stage === 'composing') this.#state.effects.cancel(keyOf(task, 'compose'));
-      if (entry.stage === 'checking') this.#state.effects.cancel(keyOf(task, 'check'));
+      if (entry.stage === 'composing') this.#state.effects.cancel(activityKey(task, 'compose'));
+      if (entry.stage === 'checking') this.#state.effects.cancel(activityKey(task, 'check'));
       // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
       this.#state.putTask({
         ...task,
         step: task.step + 1,
         state: 'queued',
-        landing: newEntry(entry.position, entry.fence, entry.change, entry.base),
+        landing: newLandingEntry(entry.position, entry.fence, entry.change, entry.base),
       });
     }
   }
@@ -293,8 +293,8 @@ export class Landing {
   #land(last: work.TaskRecord): void {
     const { spec, tip } = this.#state.active;
     const entry = last.landing!;
-    const chain = chainOf(this.#state.active, this.#batchOf(last));
-    const batch = this.#batchOf(last).map(({ spec: { id } }) => id);
+    const chain = batchCommits(this.#state.active, this.#batchEndingAt(last));
+    const batch = this.#batchEndingAt(last).map(({ spec: { id } }) => id);
     this.#cancelChecks(0, batch.length);
     for (const id of batch) {
       const task = this.#state.tasks.get(id)!;
@@ -316,7 +316,7 @@ export class Landing {
   }
 
   /** Returns the tasks that land when the branch moves to this task's commit: the queue up to and including it. */
-  #batchOf(task: work.TaskRecord): work.TaskRecord[] {
+  #batchEndingAt(task: work.TaskRecord): work.TaskRecord[] {
     return this.#state.queue.slice(0, this.#state.queue.indexOf(task.spec.id) + 1).map((id) => this.#state.tasks.get(id)!);
   }
 
@@ -324,35 +324,35 @@ export class Landing {
    * Records a landed batch. `commits` are the commits now on the branch, which are copies of the checked ones with final
    * messages.
    */
-  #batchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
+  #recordBatchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
     const { commit: draft, tree, found } = last.landing!;
     const tip = commits[batch.length - 1]!;
-    for (const [at, one] of batch.entries()) this.#landed(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+    for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
     const run = this.#state.active;
     const merged = last.merge?.prepared?.baseline;
-    const tipBaseline = found?.next === undefined ? merged : advanced(merged ?? tipBaselineOf(run), found.next, last.verdicts);
+    const tipBaseline = found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
     if (found === undefined) this.#baselines.remeasure(tree); // the results were lost, or an earlier release ran the check
     const behind = this.#state.queued()[0];
     if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
   }
 
-  #landed(task: work.TaskRecord, commit: string, { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>): void {
+  #recordLanded(task: work.TaskRecord, commit: string, { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>): void {
     const entry = task.landing!;
     const run = this.#state.active;
     this.#state.dequeue(task.spec.id);
-    const attempt = { ...attemptOf(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
-    const own = commit === checkedAs;
-    const accepted = own ? acceptedOf(task) : [];
-    const completion = completionOf(attempt, own ? entry.found : undefined);
+    const attempt = { ...queuedAttempt(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
+    const checkedItself = commit === checkedAs;
+    const accepted = checkedItself ? acceptedReviewReasons(task) : [];
+    const completion = completionEvidence(attempt, checkedItself ? entry.found : undefined);
     const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
     const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
     const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
     const attempts = withAttempt(task, attempt).attempts.map((each) =>
       each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
     );
-    const over = {
+    const landedFields = {
       state: 'landed' as const,
       detail: '',
       landing: null,
@@ -363,8 +363,8 @@ export class Landing {
       installOnline,
       ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
     };
-    this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...over });
-    const joined = follow === null ? {} : this.#state.addTasks([follow]);
+    this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
+    const addedFields = follow === null ? {} : this.#state.addTasks([follow]);
     this.#state.putRun({ ...run, tip: commit, landed: run.landed + 1 });
     const { agent, fence } = attempt;
     const body = {
@@ -378,14 +378,14 @@ export class Landing {
       approvedBy: attempt.approval?.by ?? null,
       tree: entry.tree,
       checkedAs: checkedAs ?? null,
-      ...joined,
+      ...addedFields,
     };
     this.#state.effects.audit({ kind: 'effect', body });
   }
 
   /** Returns a batch that did not land to the queue, with its last commit still marked as checked. */
-  #notLanded(last: work.TaskRecord, errors: number): void {
-    for (const one of this.#batchOf(last)) {
+  #requeueBatch(last: work.TaskRecord, errors: number): void {
+    for (const one of this.#batchEndingAt(last)) {
       const stage = one.spec.id === last.spec.id ? 'checked' : 'composed';
       this.#state.putTask({
         ...one,
@@ -399,24 +399,24 @@ export class Landing {
   /** Handles a compose, check or land activity that did not complete. The step is retried unless the error persists. */
   #stepFailed(task: work.TaskRecord, outcome: Outcome): void {
     const entry = task.landing!;
-    const back: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
+    const reverted: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const errors = task.errors + (stopped ? 0 : 1);
-    if (entry.stage === 'landing' && !stopped && (errors >= ERRORS_MAX || isFinal(outcome))) {
+    if (entry.stage === 'landing' && !stopped && (errors >= ERRORS_MAX || isPermanentFailure(outcome))) {
       // The change passed its checks, so the fault is in the repository or a policy. Stop the run and keep the change queued.
-      this.#notLanded(task, 0);
-      return this.#stopping.stop('landing-refused', wordsOf(outcome), false);
+      this.#requeueBatch(task, 0);
+      return this.#stopping.stop('landing-refused', describeOutcome(outcome), false);
     }
-    if (entry.stage === 'landing') return this.#notLanded(task, errors);
-    if (errors >= ERRORS_MAX || isFinal(outcome)) {
+    if (entry.stage === 'landing') return this.#requeueBatch(task, errors);
+    if (errors >= ERRORS_MAX || isPermanentFailure(outcome)) {
       const at = this.#state.queue.indexOf(task.spec.id);
       this.#state.dequeue(task.spec.id);
-      const attempt = { ...attemptOf(task, entry), outcome: 'interrupted' as const, endedAt: this.#state.now };
+      const attempt = { ...queuedAttempt(task, entry), outcome: 'interrupted' as const, endedAt: this.#state.now };
       const next = withAttempt(task, attempt);
-      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: wordsOf(outcome) });
-      else this.#retries.giveUp({ ...next, errors }, 'open', wordsOf(outcome));
+      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
+      else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
       return this.#recompose(at);
     }
-    this.#state.putTask({ ...task, errors, state: 'queued', landing: back });
+    this.#state.putTask({ ...task, errors, state: 'queued', landing: reverted });
   }
 }

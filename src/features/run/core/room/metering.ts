@@ -2,7 +2,7 @@
  * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent or a provider
  * rejects further requests. Costs are in micro-units.
  */
-import { estimateIn } from '../../../../core/kernel/cost-estimate.ts';
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
 import type { Spending } from '../outcomes.ts';
@@ -23,7 +23,7 @@ export class Metering {
   onUsage({ task: id, fence, reviewer, cost, tokens, session, ...usage }: work.Usage): void {
     const task = this.#state.tasks.get(id);
     const running = task?.fence === fence && (reviewer ? isReviewing(task) : task.state === 'working');
-    if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session, ...estimateIn([usage]) } });
+    if (running) this.#state.putTask({ ...task, metered: { cost, tokens, session, ...estimateFlag([usage]) } });
   }
 
   /**
@@ -41,8 +41,8 @@ export class Metering {
     const declared = (reviewer ?? agentNamed(run.spec, agent))?.attemptPrice ?? null;
     const cost = reported ?? declared;
     const before = run.used?.[agent] ?? { cost: 0, tokens: 0 };
-    const mark = estimateIn([spending]);
-    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens, ...mark }) };
+    const estimateField = estimateFlag([spending]);
+    const used = { ...run.used, [agent]: sum(before, { cost: cost ?? 0, tokens: tokens ?? 0, cachedTokens, ...estimateField }) };
     this.#state.putRun({
       ...run,
       spent: run.spent + (cost ?? 0),
@@ -50,11 +50,11 @@ export class Metering {
       used,
     });
     const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
-    const known = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
-    const where = machine === undefined ? {} : { machine };
+    const costFields = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
+    const machineField = machine === undefined ? {} : { machine };
     this.#state.effects.audit({
       kind: 'cost',
-      body: { ...known, ...mark, ...where, ...(over === undefined ? {} : { over: { ...over } }) },
+      body: { ...costFields, ...estimateField, ...machineField, ...(over === undefined ? {} : { over: { ...over } }) },
     });
     const { costMax } = run.spec.limits;
     if (costMax !== null && cost === null)
@@ -69,7 +69,7 @@ export class Metering {
 
   /** Waits out a short rate limit, and stops the run for any other provider error. Returns the status text for the task. */
   providerRefused(agent: string, { kind, message, retryAfterMs }: work.ProviderRefusal): string {
-    const until = kind === 'rate-limit' ? this.#state.rateLimits.refused(agent, retryAfterMs, this.#state.now) : null;
+    const until = kind === 'rate-limit' ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now) : null;
     if (until !== null) {
       this.#state.effects.timer(`rate-limit/${agent}`, until);
       return `rate limit, retrying in ${Math.ceil((until - this.#state.now) / 1000)} s: ${message}`;

@@ -6,10 +6,10 @@
 import { assert } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { admitted, guestsOf, recordedResult } from '../found-tasks.ts';
-import { isFinal, wordsOf } from '../outcomes.ts';
+import { admitFoundTasks, unassignedAgents, trimProbeResult } from '../found-tasks.ts';
+import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
 import { probePayload } from '../payloads.ts';
-import { idOf, isOver } from '../records.ts';
+import { getId, isOver } from '../records.ts';
 import { regularAgents } from '../routing/eligibility.ts';
 import type { RunState } from './run-state.ts';
 
@@ -26,8 +26,8 @@ export class Probes {
   startNext(): void {
     const { spec, phase, deadline } = this.#state.active;
     const probes = [...this.#state.probes.values()];
-    const left = deadline - this.#state.now;
-    if (phase !== 'working' || left <= 0 || probes.some(({ state }) => state === 'running')) return;
+    const remainingMs = deadline - this.#state.now;
+    if (phase !== 'working' || remainingMs <= 0 || probes.some(({ state }) => state === 'running')) return;
     if (this.#state.runningChecks() >= spec.limits.checksMax) return;
     const waiting = (when: work.ProbeSpec['when']): work.ProbeRecord[] =>
       probes.filter((probe) => probe.state === 'waiting' && probe.spec.when === when);
@@ -38,7 +38,7 @@ export class Probes {
     if (probe === undefined) return;
     const fence = probe.fence + 1;
     // The final probes share the remaining time equally.
-    const budget = Math.min(probe.spec.timeout, first === undefined ? Math.floor(left / last.length) : left);
+    const budget = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
     const payload = probePayload(this.#state.active, probe.spec, fence, budget);
     this.#state.putProbe({ ...probe, state: 'running', fence, startedAt: this.#state.now, endedAt: null, detail: '' });
     const key = `probe/${probe.spec.name}`;
@@ -53,15 +53,15 @@ export class Probes {
     const run = this.#state.active;
     const ended = { ...probe, endedAt: this.#state.now };
     if (outcome.status !== 'done') {
-      const state = !isFinal(outcome) && fence < PROBE_TRIES_MAX * run.sittings ? 'waiting' : 'failed';
-      return this.#state.putProbe({ ...ended, state: run.phase === 'working' ? state : 'waiting', detail: wordsOf(outcome) });
+      const state = !isPermanentFailure(outcome) && fence < PROBE_TRIES_MAX * run.sittings ? 'waiting' : 'failed';
+      return this.#state.putProbe({ ...ended, state: run.phase === 'working' ? state : 'waiting', detail: describeOutcome(outcome) });
     }
     const { value } = outcome;
     const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
-    const guests = guestsOf(regularAgents(this.#state.active.spec), given);
-    const { tasks, refused } = admitted(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), guests);
-    const result = recordedResult({ ...value, notes: [...value.notes, ...refused] });
-    this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(idOf) });
+    const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), given);
+    const { tasks, refused } = admitFoundTasks(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), extraRivals);
+    const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });
+    this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(getId) });
     const found = { findings: result.findings.length + result.more, ...this.#state.addTasks(tasks) };
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, probe: name, fence, ...found } });
   }

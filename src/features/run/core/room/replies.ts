@@ -4,9 +4,9 @@
  * task creates a follow-up task, as does each request to merge newer commits.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { currentTask, hasReply, whyNoReply, withMessage } from '../conversation.ts';
+import { currentTask, hasReply, replyRejectionReason, withMessage } from '../conversation.ts';
 import { hasMerge, mergeSpec } from '../merges.ts';
-import { hasSecret, isActive, isBusy, isTaken, withAttempt } from '../records.ts';
+import { hasSecret, isActive, isBusy, hasEditsInWorkspace, withAttempt } from '../records.ts';
 import type { Landing } from './landing.ts';
 import type { RunState } from './run-state.ts';
 
@@ -28,7 +28,7 @@ export class Replies {
     if (run === null || !isActive(run) || task === undefined) return;
     if (
       tasks.some((one) => (reply.merge ? hasMerge : hasReply)(one, reply.id)) ||
-      whyNoReply(run, tasks.length, task, reply) !== null
+      replyRejectionReason(run, tasks.length, task, reply) !== null
     )
       return;
     const { id, by, text, edit, merge } = reply;
@@ -46,7 +46,7 @@ export class Replies {
       if (task.hasNewReply !== true) {
         if (task.state === 'landed' && task.merges?.[0] !== undefined) this.#followUp(task, task.merges[0]);
       } else if (task.state === 'landed') this.#followUp(task);
-      else if (!isBusy(task) && !isTaken(task) && task.state !== 'landing') this.#reopen(task.spec.id);
+      else if (!isBusy(task) && !hasEditsInWorkspace(task) && task.state !== 'landing') this.#reopen(task.spec.id);
     }
   }
 
@@ -56,8 +56,8 @@ export class Replies {
    */
   #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
     const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
-    const isInstead = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
-    const next = isRetry || isInstead ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
+    const replacesTask = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
+    const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
     this.#state.putTask({ ...task, ...next });
     const body = { run: this.#state.active.spec.run, task: task.spec.id, by, merge: request.commit };
     this.#state.effects.audit({ kind: 'decision', body });
@@ -94,14 +94,14 @@ export class Replies {
 
   #followUp({ merges = [], ...task }: work.TaskRecord, merge?: work.MergeRequest): void {
     const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
-    const taken = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
-    const idOf = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
+    const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
+    const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
     let number = 2;
-    while (taken.has(idOf(number).toLowerCase())) number += 1;
-    const [id, agent] = [idOf(number), task.attempts.at(-1)!.agent];
+    while (usedIds.has(followUpId(number).toLowerCase())) number += 1;
+    const [id, agent] = [followUpId(number), task.attempts.at(-1)!.agent];
     const first = this.#state.tasks.get(follows)!.spec;
-    const asked = merge === undefined ? first : mergeSpec(first);
-    const added = this.#state.addTasks([{ ...asked, id, agent, needs: [spec.id], given: true, mends: null }]);
+    const baseSpec = merge === undefined ? first : mergeSpec(first);
+    const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;
     // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.

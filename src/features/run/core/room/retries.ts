@@ -7,12 +7,12 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { withMessage } from '../conversation.ts';
-import { directoryOf } from '../payloads.ts';
+import { followsField } from '../payloads.ts';
 import { clip } from '../record-size.ts';
 import { lastAttempt, withAttempt } from '../records.ts';
-import { bestCandidate, failuresOfRivals, rivalsAgain, roundOf, share } from '../rivals.ts';
+import { bestCandidate, maxRivalFailures, rivalsToRetry, currentRound, attemptShare } from '../rivals.ts';
 import { seniorFor } from '../routing/eligibility.ts';
-import { fateOf } from '../task-edits.ts';
+import { describeTaskState } from '../task-edits.ts';
 import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
 import type { RunState } from './run-state.ts';
 
@@ -35,16 +35,16 @@ export class Retries {
     const attempt: work.AttemptRecord = {
       ...before,
       outcome,
-      violations: violations.slice(0, share(task.spec, VIOLATIONS_MAX)),
-      failure: clip(failure, share(task.spec, FAILURE_MAX)),
+      violations: violations.slice(0, attemptShare(task.spec, VIOLATIONS_MAX)),
+      failure: clip(failure, attemptShare(task.spec, FAILURE_MAX)),
       endedAt: this.#state.now,
     };
     const tried = withAttempt(task, attempt);
-    const rivalled = this.#state.hasRivals(task);
+    const hasRivals = this.#state.hasRivals(task);
     // Only a failure of the agent's program counts towards pausing it; a rejected change does not.
-    if (outcome === 'agent-failed') this.#state.failing.failed(attempt.agent, failure, this.#state.now);
+    if (outcome === 'agent-failed') this.#state.failing.recordFailure(attempt.agent, failure, this.#state.now);
     const { agents, limits, run } = this.#state.active.spec;
-    const failures = rivalled ? failuresOfRivals(agents, tried) : task.failures + (attempt.automatic === true ? 0 : 1);
+    const failures = hasRivals ? maxRivalFailures(agents, tried) : task.failures + (attempt.automatic === true ? 0 : 1);
     const next = { ...tried, failures, landing: null, workspace: null };
     const rules = [...new Set(violations.map((violation) => violation.rule))];
     this.#state.effects.audit({
@@ -56,7 +56,7 @@ export class Retries {
       violations[0] === undefined
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
         : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
-    if (rivalled) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
+    if (hasRivals) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
     // A person's rejected edits go to an agent only on request, because that costs money.
     if (task.escalated === true || attempt.editedBy !== undefined) return this.giveUp(next, 'open', detail);
     if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
@@ -87,14 +87,14 @@ export class Retries {
   noChangeFound(task: work.TaskRecord, before: work.AttemptRecord): void {
     const next = withAttempt(task, { ...before, outcome: 'nothing', violations: [], endedAt: this.#state.now });
     if (task.workspace !== null) this.discardWorkspace(task);
-    const over = { ...next, errors: 0, landing: null, workspace: null };
-    if (this.#state.hasRivals(task)) return task.landing === null ? this.endTurn(over) : this.chooseNext(over);
-    this.giveUp(over, 'open', NOTHING_FOUND);
+    const ended = { ...next, errors: 0, landing: null, workspace: null };
+    if (this.#state.hasRivals(task)) return task.landing === null ? this.endTurn(ended) : this.chooseNext(ended);
+    this.giveUp(ended, 'open', NOTHING_FOUND);
   }
 
   /** Ends the current rival's turn, whatever its outcome, and moves on to the next rival or to the best candidate. */
   endTurn(task: work.TaskRecord): void {
-    const round = roundOf(this.#state.active.spec.agents, task);
+    const round = currentRound(this.#state.active.spec.agents, task);
     const next = { ...task, workspace: null, round: { ...round, left: round.left.slice(1) } };
     if (next.round.left.length > 0) return this.#state.putTask({ ...next, state: 'ready' });
     this.chooseNext(next);
@@ -105,8 +105,8 @@ export class Retries {
     const { agents, limits } = this.#state.active.spec;
     const best = bestCandidate(task);
     if (best !== null) return this.#state.enqueue(task, best);
-    const left = rivalsAgain(agents, task, limits.attemptsMax, CONFLICTS_MAX);
-    const { since } = roundOf(agents, task);
+    const left = rivalsToRetry(agents, task, limits.attemptsMax, CONFLICTS_MAX);
+    const { since } = currentRound(agents, task);
     if (left.length > 0)
       return this.#state.putTask({ ...task, state: 'ready', landing: null, round: { base: null, left, since } });
     const found = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
@@ -117,21 +117,21 @@ export class Retries {
   giveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
     const { escalated: _escalated, ...rest } = task; // a resumed run starts with the regular agents again
     this.#state.putTask({ ...rest, state, detail, landing: null });
-    const lost = new Set([task.spec.id]);
+    const unavailable = new Set([task.spec.id]);
     for (const other of this.#state.tasks.values()) {
-      if (other.state !== 'waiting' || !other.spec.needs.some((id) => lost.has(id))) continue;
-      lost.add(other.spec.id);
+      if (other.state !== 'waiting' || !other.spec.needs.some((id) => unavailable.has(id))) continue;
+      unavailable.add(other.spec.id);
       this.#state.putTask({
         ...other,
         state: 'blocked',
-        detail: `needs ${task.spec.id}, which is ${fateOf({ ...task, state })}`,
+        detail: `needs ${task.spec.id}, which is ${describeTaskState({ ...task, state })}`,
       });
     }
   }
 
   discardWorkspace(task: work.TaskRecord): void {
     const { fence } = lastAttempt(task);
-    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence, ...directoryOf(task) };
+    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence, ...followsField(task) };
     this.#state.effects.perform(`discard/${task.spec.id}/${fence}`, {
       name: 'work.discard',
       kind: 'idempotent',

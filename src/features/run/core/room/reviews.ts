@@ -4,15 +4,15 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { wordsOfOver } from '../../../../core/budget/allowance.ts';
+import { formatExceededLimit } from '../../../../core/budget/allowance.ts';
 import { agentScopes } from '../held.ts';
-import { interruptedSpending, spendingOf, wordsOf } from '../outcomes.ts';
+import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
 import { reviewerPayload } from '../payloads.ts';
 import { clip } from '../record-size.ts';
-import { attemptOf, isActive, isReviewing, lastAttempt, withAttempt } from '../records.ts';
-import { approvalOf, reasonsAsJson, boundedReasons } from '../landing/review.ts';
+import { queuedAttempt, isActive, isReviewing, lastAttempt, withAttempt } from '../records.ts';
+import { extendApproval, reasonsAsJson, boundedReasons } from '../landing/review.ts';
 import { INTERRUPTIONS_MAX, DETAIL_MAX } from './bounds.ts';
-import { keyOf, type RunState } from './run-state.ts';
+import { activityKey, type RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 import type { Metering } from './metering.ts';
 
@@ -40,7 +40,7 @@ export class Reviews {
     };
     this.#state.putTask(next);
     const scopes = agentScopes(reviewer!);
-    this.#state.effects.perform(keyOf(next, 'review'), {
+    this.#state.effects.perform(activityKey(next, 'review'), {
       name: 'work.review',
       kind: 'once',
       payload,
@@ -59,32 +59,32 @@ export class Reviews {
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const began = isReviewing(reviewed) && (stopped || reviewed.metered != null);
     const interrupted = began ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
-    const spending = outcome.status === 'done' ? spendingOf(outcome.value) : interrupted;
+    const spending = outcome.status === 'done' ? agentSpending(outcome.value) : interrupted;
     const cost = spending === null ? 0 : (this.#metering.charge(reviewed, spending, reviewer) ?? 0);
     const last = lastAttempt(reviewed);
     const task = withAttempt(reviewed, { ...last, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
-    const later: work.TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
+    const requeued: work.TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
     if (outcome.status === 'done') {
       const { provider, over } = outcome.value;
       if (provider !== undefined)
         return this.#state.putTask({
-          ...later,
+          ...requeued,
           detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
         });
-      this.#state.rateLimits.served(reviewer.name, this.#state.now);
+      this.#state.rateLimits.recordSuccess(reviewer.name, this.#state.now);
       if (over !== undefined && over.scope !== 'attempt') {
-        const detail = wordsOfOver(over, this.#state.active.spec.run);
+        const detail = formatExceededLimit(over, this.#state.active.spec.run);
         this.#stopping.stop('limit', detail, false);
-        return this.#state.putTask({ ...later, detail });
+        return this.#state.putTask({ ...requeued, detail });
       }
     } else if (stopped) {
       const interruptions = task.interruptions + (began && !this.#state.limitReached ? 1 : 0);
-      if (interruptions < INTERRUPTIONS_MAX) return this.#state.putTask({ ...later, interruptions, detail: wordsOf(outcome) });
+      if (interruptions < INTERRUPTIONS_MAX) return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
     }
-    const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${wordsOf(outcome)}`;
+    const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${describeOutcome(outcome)}`;
     const before = lastAttempt(task);
-    const own = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
-    const attempt = { ...before, review: [...(before.review ?? []), ...own] };
+    const reviewerReasons = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
+    const attempt = { ...before, review: [...(before.review ?? []), ...reviewerReasons] };
     const { fence, change } = attempt;
     this.#state.effects.audit({
       kind: 'decision',
@@ -95,7 +95,7 @@ export class Reviews {
 
   /** Holds a checked change for a person. Its git ref is kept, and no agent works on the task in the meantime. */
   holdForReview(task: work.TaskRecord, reasons: readonly work.ReviewReason[]): void {
-    const attempt = { ...attemptOf(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
+    const attempt = { ...queuedAttempt(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
     const { fence, agent, change } = attempt;
     const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
     this.#state.putTask({ ...withAttempt(task, attempt), state: 'held', detail, needsReview: reasons, landing: null });
@@ -136,7 +136,7 @@ export class Reviews {
     const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
     if (decision === 'approve') {
       this.#state.effects.audit({ kind: 'decision', body: { ...body, approved: reasonsAsJson(reasons) } });
-      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval: approvalOf(attempt, by, reasons) };
+      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval: extendApproval(attempt, by, reasons) };
       return this.#state.enqueue(withAttempt(task, approved), approved);
     }
     this.#state.effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });

@@ -8,15 +8,15 @@ import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../core/contracts/index.ts';
 import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
-import { isAsked } from '../conversation.ts';
+import { hasPendingInput } from '../conversation.ts';
 import { FailingAgents } from '../failing-agents.ts';
-import { guestsOf, TASKS_MAX } from '../found-tasks.ts';
-import { agentScopes, freeFor } from '../held.ts';
+import { unassignedAgents, TASKS_MAX } from '../found-tasks.ts';
+import { agentScopes, withoutHaltedAgents } from '../held.ts';
 import { RateLimits } from '../rate-limits.ts';
 import { hashOfRecords } from '../record-hash.ts';
-import { fitted } from '../record-size.ts';
-import { idOf, newEntry, newTask } from '../records.ts';
-import { rivalsOf } from '../rivals.ts';
+import { fitTaskRecord } from '../record-size.ts';
+import { getId, newLandingEntry, newTask } from '../records.ts';
+import { taskRivals } from '../rivals.ts';
 import { eligibleAgents } from '../routing/eligibility.ts';
 import { standingsField } from '../standings.ts';
 
@@ -110,8 +110,8 @@ export class RunState {
     this.effects.put('run', run.spec.run, run as unknown as Json);
   }
 
-  putTask(whole: work.TaskRecord): void {
-    const task = fitted(whole);
+  putTask(unfitted: work.TaskRecord): void {
+    const task = fitTaskRecord(unfitted);
     this.#tasks.set(task.spec.id, task);
     this.effects.put('task', task.spec.id, task as unknown as Json);
   }
@@ -129,7 +129,7 @@ export class RunState {
     let order = Math.max(-1, ...[...this.#tasks.values()].map((task) => task.order)) + 1;
     const joining = tasks.slice(0, Math.max(0, TASKS_MAX - this.#tasks.size));
     for (const spec of joining) this.putTask(newTask(spec, order++));
-    return { tasks: joining.map(idOf), asked: hashOfRecords(joining) };
+    return { tasks: joining.map(getId), asked: hashOfRecords(joining) };
   }
 
   /** Stores the task and starts its next activity. The task's incremented `step` is the activity's fencing token. */
@@ -146,12 +146,12 @@ export class RunState {
     // lands, even while a halt drains the run.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
-    const terms = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
-    this.effects.perform(keyOf(next, step), { name, kind, payload, fence: next.step, attempt: 1, deadline: null, ...terms });
+    const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
+    this.effects.perform(activityKey(next, step), { name, kind, payload, fence: next.step, attempt: 1, deadline: null, ...haltOptions });
   }
 
   hasRivals(task: work.TaskRecord): boolean {
-    return rivalsOf(this.active.spec.agents, task.spec).length > 0;
+    return taskRivals(this.active.spec.agents, task.spec).length > 0;
   }
 
   /**
@@ -168,10 +168,10 @@ export class RunState {
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
     const author = this.authorFor(task);
     if (author !== undefined) return [author];
-    const agents = freeFor(this.active, eligibleAgents(this.active.spec, task), task.spec);
+    const agents = withoutHaltedAgents(this.active, eligibleAgents(this.active.spec, task), task.spec);
     if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
     const free = new Set(
-      guestsOf(
+      unassignedAgents(
         agents,
         [...this.tasks.values()].map(({ spec }) => spec).filter(({ given }) => given),
       ),
@@ -184,7 +184,7 @@ export class RunState {
    * task.
    */
   authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
-    if (!isAsked(task)) return undefined;
+    if (!hasPendingInput(task)) return undefined;
     return this.active.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
   }
 
@@ -195,7 +195,7 @@ export class RunState {
   enqueue(task: work.TaskRecord, attempt: work.AttemptRecord): void {
     const position = Math.max(0, ...this.#queue.map((id) => this.#tasks.get(id)!.landing!.position)) + 1;
     this.#queue.push(task.spec.id);
-    const landing = newEntry(position, attempt.fence, attempt.change!, attempt.base);
+    const landing = newLandingEntry(position, attempt.fence, attempt.change!, attempt.base);
     this.putTask({ ...task, state: 'queued', detail: '', workspace: null, landing });
   }
 
@@ -216,6 +216,6 @@ export class RunState {
 }
 
 /** Returns the key of a task's activity. */
-export function keyOf(task: work.TaskRecord, step: Step): string {
+export function activityKey(task: work.TaskRecord, step: Step): string {
   return `${step}/${task.spec.id}`;
 }

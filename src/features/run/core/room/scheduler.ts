@@ -6,16 +6,16 @@
  * the run stops.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { allot, type Allotment, timeUsedUp, usedUp, wordsOfOver } from '../../../../core/budget/allowance.ts';
-import { isAsked } from '../conversation.ts';
-import { isHeld } from '../held.ts';
+import { allot, type Allotment, findExhaustedTime, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { hasPendingInput } from '../conversation.ts';
+import { isAgentHalted } from '../held.ts';
 import { mergesAutomatically } from '../merges.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
-import { count, isBusy, isReviewing, isTaken, lastAttempt } from '../records.ts';
-import { nextTry } from '../rivals.ts';
+import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt } from '../records.ts';
+import { chooseNextAttempt } from '../rivals.ts';
 import { Estimates } from '../routing/estimates.ts';
-import { type Route, routesOf, stolenFrom } from '../routing/routes.ts';
-import { fateOf } from '../task-edits.ts';
+import { type Route, chooseRoutes, stolenFrom } from '../routing/routes.ts';
+import { describeTaskState } from '../task-edits.ts';
 import { gatedTasks } from '../landing/tip-baseline.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
@@ -24,7 +24,7 @@ import type { Attempts } from './attempts.ts';
 import type { Reviews } from './reviews.ts';
 
 /** The state of one pass over the ready tasks. */
-interface Load {
+interface DispatchState {
   /** The number of free agent slots. */
   free: number;
   ready: number;
@@ -45,12 +45,12 @@ export class Scheduler {
   readonly #attempts: Attempts;
   readonly #reviews: Reviews;
 
-  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, reviews: Reviews) {
+  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, isReview: Reviews) {
     this.#state = state;
     this.#stopping = stopping;
     this.#retries = retries;
     this.#attempts = attempts;
-    this.#reviews = reviews;
+    this.#reviews = isReview;
   }
 
   /** Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as the limits allow. */
@@ -59,19 +59,19 @@ export class Scheduler {
     const gated = gatedTasks(run, this.#state.tasks.values());
     for (const task of this.#state.tasks.values()) {
       if (task.state !== 'waiting' && task.state !== 'ready') continue;
-      if (nextTry(this.#state.agentsFor(task), task) === null) {
+      if (chooseNextAttempt(this.#state.agentsFor(task), task) === null) {
         this.#retries.giveUp(task, 'open', 'no agent is configured for it');
         continue;
       }
-      if (task.attempts.length >= ATTEMPTS_MAX && task.reviewer == null && !isTaken(task)) {
+      if (task.attempts.length >= ATTEMPTS_MAX && task.reviewer == null && !hasEditsInWorkspace(task)) {
         this.#retries.giveUp(task, 'failed', `it has had ${ATTEMPTS_MAX} attempts, the limit for one task: give it to a new run`);
         continue;
       }
       if (task.state === 'ready') continue;
       const needs = task.spec.needs.map((id) => this.#state.tasks.get(id)!);
-      const lost = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
-      if (lost !== undefined)
-        this.#state.putTask({ ...task, state: 'blocked', detail: `needs ${lost.spec.id}, which is ${fateOf(lost)}` });
+      const failedDependency = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
+      if (failedDependency !== undefined)
+        this.#state.putTask({ ...task, state: 'blocked', detail: `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}` });
       else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
         this.#state.putTask({ ...task, state: 'ready' });
     }
@@ -82,12 +82,12 @@ export class Scheduler {
   /** Starts ready tasks in scheduling order, which puts the critical path first. */
   #dispatch(run: work.RunRecord): void {
     const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
-    const load: Load = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
+    const load: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
     for (const task of this.#state.tasks.values()) {
       if (task.state === 'ready') load.ready += 1;
       if (!isBusy(task)) continue;
       load.free -= 1;
-      count(load.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
+      incrementCount(load.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
     }
     let estimates: Estimates | null = null;
     const estimate = (): Estimates =>
@@ -95,7 +95,7 @@ export class Scheduler {
     for (const task of this.#state.tasks.values()) {
       if (load.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready') continue;
-      if (isTaken(task)) {
+      if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
         load.free -= 1;
         continue;
@@ -106,11 +106,11 @@ export class Scheduler {
       load.allotments.clear();
       load.ready -= 1;
       load.free -= 1;
-      count(load.running, agent);
+      incrementCount(load.running, agent);
     }
   }
 
-  #startReviewer(task: work.TaskRecord, load: Load): string | null {
+  #startReviewer(task: work.TaskRecord, load: DispatchState): string | null {
     const { name } = this.#state.active.spec.reviewer!;
     const admission = this.#admit(name, task, load);
     if (admission.kind === 'stop') this.#stopping.stop(admission.reason, admission.detail, false);
@@ -123,26 +123,26 @@ export class Scheduler {
    * Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns the agent, or null if
    * none started.
    */
-  #startAttempt(task: work.TaskRecord, load: Load, estimate: () => Estimates): string | null {
+  #startAttempt(task: work.TaskRecord, load: DispatchState, estimate: () => Estimates): string | null {
     const agents = this.#state.agentsFor(task);
     // A git merge and a person's edits cost nothing, so they need no budget.
-    if (mergesAutomatically(task, isAsked(task))) return this.#attempts.startMerge(task, nextTry(agents, task)!.agent);
-    if (task.edit != null) return this.#start(task, nextTry(agents, task)!, null);
-    if (agents.every(({ name }) => this.#occupied(name, load) !== null)) return null;
-    const [preferred, ...thieves] =
+    if (mergesAutomatically(task, hasPendingInput(task))) return this.#attempts.startMerge(task, chooseNextAttempt(agents, task)!.agent);
+    if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
+    if (agents.every(({ name }) => this.#busyReason(name, load) !== null)) return null;
+    const [preferred, ...alternatives] =
       this.#state.authorFor(task) === undefined
-        ? routesOf(this.#state.active.spec, agents, task, estimate)
-        : [{ ...nextTry(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } } as const];
+        ? chooseRoutes(this.#state.active.spec, agents, task, estimate)
+        : [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } } as const];
     const admission = this.#admit(preferred!.agent, task, load);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
     // A limit that the user set stops the run. A failing agent stops it only if no other agent can take the task.
     const isBroken = admission.kind === 'stop' && admission.reason === 'agent-failing';
     let waits = admission.kind === 'wait';
-    for (const thief of waits || isBroken ? thieves : []) {
-      const own = this.#admit(thief.agent, task, load);
+    for (const alternative of waits || isBroken ? alternatives : []) {
+      const alternativeAdmission = this.#admit(alternative.agent, task, load);
       const obstacle = admission.kind === 'wait' ? admission.obstacle : 'keeps failing';
-      if (own.kind === 'go') return this.#start(task, stolenFrom(thief, preferred!.agent, obstacle), own.budget);
-      waits ||= own.kind === 'wait';
+      if (alternativeAdmission.kind === 'go') return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
+      waits ||= alternativeAdmission.kind === 'wait';
     }
     if (admission.kind === 'stop' && !waits) this.#stopping.stop(admission.reason, admission.detail, false);
     return null;
@@ -162,29 +162,29 @@ export class Scheduler {
    * Decides whether the agent may start now. After `go` the caller must start it, because a paused agent is granted only one
    * trial.
    */
-  #admit(agent: string, task: work.TaskRecord, load: Load): Admission {
+  #admit(agent: string, task: work.TaskRecord, load: DispatchState): Admission {
     const { active: run, now } = this.#state;
-    const obstacle = this.#occupied(agent, load);
+    const obstacle = this.#busyReason(agent, load);
     if (obstacle !== null) return { kind: 'wait', obstacle };
-    const reviews = task.reviewer != null;
-    const payer = reviews ? null : agent;
+    const isReview = task.reviewer != null;
+    const payer = isReview ? null : agent;
     const slots = Math.min(load.ready, load.free);
-    const allotted = load.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, reviews);
+    const allotted = load.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, isReview);
     load.allotments.set(payer, allotted);
     if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
     if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
       return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
-    const over = allotted.kind === 'over' ? allotted.over : (timeUsedUp(run, agent, now) ?? usedUp(run, agent));
-    if (over !== null) return { kind: 'stop', reason: 'limit', detail: wordsOfOver(over, run.spec.run) };
-    const failing = this.#state.failing.ask(agent, now);
-    if (failing === 'give up') return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.words(agent) };
+    const over = allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
+    if (over !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(over, run.spec.run) };
+    const failing = this.#state.failing.admit(agent, now);
+    if (failing === 'give up') return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };
     if (failing === null) return { kind: 'go', budget: allotted.kind === 'go' ? allotted.budget : null };
     this.#state.effects.timer('again', failing);
     return { kind: 'wait', obstacle: 'is paused after repeated failures' };
   }
 
   /** Returns why the agent cannot start any task now, or null if it is available. */
-  #occupied(agent: string, { running }: Load): string | null {
+  #busyReason(agent: string, { running }: DispatchState): string | null {
     if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) return 'is rate-limited';
     const slotsMax = this.#state.active.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity;
     return (running.get(agent) ?? 0) >= slotsMax ? 'is busy' : null;
@@ -192,9 +192,9 @@ export class Scheduler {
 
   /** Whether the agent that would take the task next is halted. */
   isHalted(task: work.TaskRecord): boolean {
-    if (task.reviewer != null) return isHeld(this.#state.active, this.#state.active.spec.reviewer!);
-    const next = nextTry(this.#state.agentsFor(task), task);
+    if (task.reviewer != null) return isAgentHalted(this.#state.active, this.#state.active.spec.reviewer!);
+    const next = chooseNextAttempt(this.#state.agentsFor(task), task);
     const agent = this.#state.active.spec.agents.find(({ name }) => name === next?.agent);
-    return agent !== undefined && isHeld(this.#state.active, agent);
+    return agent !== undefined && isAgentHalted(this.#state.active, agent);
   }
 }

@@ -5,11 +5,11 @@
 import { system, work } from '../../../../core/contracts/index.ts';
 import { RateLimits } from '../rate-limits.ts';
 import { hashOfRequest } from '../record-hash.ts';
-import { isActive, newProbe, newRun, newTask, outOfOrder } from '../records.ts';
+import { isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
 import { standingsField, withStandings } from '../standings.ts';
-import { tipBaselineOf } from '../landing/tip-baseline.ts';
-import { keyOf, type RunState } from './run-state.ts';
-import { type Baselines, BASELINE_FENCES } from './baselines.ts';
+import { currentTipBaseline } from '../landing/tip-baseline.ts';
+import { activityKey, type RunState } from './run-state.ts';
+import { type Baselines, BASELINE_FENCES_PER_SESSION } from './baselines.ts';
 
 const ALERTS_MAX = 50;
 
@@ -24,7 +24,7 @@ export class Sessions {
 
   begin(spec: work.RunSpec): void {
     if (this.#state.run !== null) return; // a host has one run, so a duplicate is ignored
-    const problem = outOfOrder(spec.tasks);
+    const problem = taskOrderProblem(spec.tasks);
     if (problem !== null) {
       this.#state.effects.audit({ kind: 'input.refused', body: { run: spec.run, reason: 'invalid', detail: problem } });
       return;
@@ -36,7 +36,7 @@ export class Sessions {
     for (const [order, probe] of spec.probes.entries()) this.#state.putProbe(newProbe(probe, order, spec.sandbox));
     this.#state.effects.timer('deadline', now + spec.limits.wallTime);
     const { run, base, planHash, limits, sandbox, policy } = spec;
-    const asked = hashOfRequest(rest, tasks);
+    const requestHash = hashOfRequest(rest, tasks);
     this.#state.effects.audit({
       kind: 'config',
       body: {
@@ -46,7 +46,7 @@ export class Sessions {
         limits,
         sandbox,
         tasks: tasks.length,
-        asked,
+        asked: requestHash,
         policy: policy ?? null,
         rules: work.RULES_VERSION,
         ...standingsField(spec.agents),
@@ -60,7 +60,7 @@ export class Sessions {
     if (run === null) return;
     const deadline = this.#state.now + limits.wallTime;
     const sittings = run.sittings + 1;
-    const settled = !isActive(run);
+    const hadEnded = !isActive(run);
     this.#state.putRun({
       ...run,
       spec: {
@@ -86,11 +86,11 @@ export class Sessions {
     // Attempts that are being prepared reserved their cost under the higher budget, so cancel them.
     if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
       for (const task of this.#state.tasks.values())
-        if (task.state === 'preparing') this.#state.effects.cancel(keyOf(task, 'workspace'));
-    if (run.baseline === null && settled) this.#baselines.start((sittings - 1) * BASELINE_FENCES + 1);
+        if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
+    if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
     // Run the checks on the branch tip again. The user may have repaired an unusable check, or an earlier release may have landed
     // changes without updating the baseline.
-    if (run.baseline !== null && (tipTree !== undefined || tipBaselineOf(run).unusable.length > 0))
+    if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     if (reply !== undefined) return;
     for (const task of this.#state.tasks.values()) {

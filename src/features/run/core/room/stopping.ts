@@ -4,13 +4,13 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
-import { isHeld } from '../held.ts';
+import { isAgentHalted } from '../held.ts';
 import { hashOfRecords } from '../record-hash.ts';
 import { isActive, isReviewing, isWaitingForTurn, lastAttempt } from '../records.ts';
-import { keyOf, type RunState } from './run-state.ts';
+import { activityKey, type RunState } from './run-state.ts';
 
 /** Stop reasons whose detail tells the user what to do. A later stop does not replace that detail. */
-const EXPLAINED: ReadonlySet<work.RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
+const ACTIONABLE_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['landing-refused', 'quota', 'login']);
 
 export class Stopping {
   readonly #state: RunState;
@@ -28,15 +28,15 @@ export class Stopping {
     if (run === null || !isActive(run)) return;
     const draining = run.phase === 'draining';
     // A draining run waits for its queue to land, so it must still record that landing has become impossible.
-    const blocks = reason === 'landing-refused' && run.reason !== reason;
-    if (draining && !blocks && (run.cancelling || !cancel)) return;
-    const stays = draining && !blocks && run.reason !== 'review';
-    const explains = stays && EXPLAINED.has(run.reason);
+    const blocksLanding = reason === 'landing-refused' && run.reason !== reason;
+    if (draining && !blocksLanding && (run.cancelling || !cancel)) return;
+    const keepsReason = draining && !blocksLanding && run.reason !== 'review';
+    const keepsDetail = keepsReason && ACTIONABLE_REASONS.has(run.reason);
     this.#state.putRun({
       ...run,
       phase: 'draining',
-      reason: stays ? run.reason : reason,
-      detail: explains ? run.detail : detail,
+      reason: keepsReason ? run.reason : reason,
+      detail: keepsDetail ? run.detail : detail,
       cancelling: cancel || run.cancelling,
     });
     this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, stop: reason, detail } });
@@ -52,22 +52,22 @@ export class Stopping {
   haltAgents(held: readonly string[]): void {
     if (this.#state.run === null || !isActive(this.#state.run)) return;
     this.#state.putRun({ ...this.#state.run, held });
-    this.cancelUnstarted((agent) => isHeld(this.#state.active, agent));
+    this.cancelUnstarted((agent) => isAgentHalted(this.#state.active, agent));
   }
 
   /** Cancels the matching agents that were dispatched but have not started yet. */
-  cancelUnstarted(isMeant: (agent: work.AgentSpec) => boolean): void {
-    const agents = this.#state.active.spec.agents.filter(isMeant);
+  cancelUnstarted(isAffected: (agent: work.AgentSpec) => boolean): void {
+    const agents = this.#state.active.spec.agents.filter(isAffected);
     for (const task of this.#state.tasks.values())
       if (isWaitingForTurn(task) && agents.some(({ name }) => name === lastAttempt(task).agent))
-        this.#state.effects.cancel(keyOf(task, 'agent'));
+        this.#state.effects.cancel(activityKey(task, 'agent'));
   }
 
   /**
    * Converts an activity that a halt denied into a cancellation, so that it does not count as a failure. Its agent is marked as
    * halted, or the run stops. Other outcomes are returned unchanged.
    */
-  unlessHalted(key: string, outcome: Outcome): Outcome {
+  cancelIfHalted(key: string, outcome: Outcome): Outcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
     const { detail } = outcome.refusal;
     const [step, id] = [key.split('/', 1)[0]!, key.slice(key.indexOf('/') + 1)];
@@ -112,8 +112,8 @@ export class Stopping {
 
 /** Returns the key of the task's running activity, or null if there is none or it should be left to finish. */
 export function cancellableKey(task: work.TaskRecord): string | null {
-  if (task.state === 'preparing') return keyOf(task, isWaitingForTurn(task) ? 'agent' : 'workspace');
-  if (task.state === 'working') return keyOf(task, 'agent');
-  if (task.state === 'vetting') return keyOf(task, isReviewing(task) ? 'review' : 'vet');
-  return task.landing?.stage === 'checking' ? keyOf(task, 'check') : null;
+  if (task.state === 'preparing') return activityKey(task, isWaitingForTurn(task) ? 'agent' : 'workspace');
+  if (task.state === 'working') return activityKey(task, 'agent');
+  if (task.state === 'vetting') return activityKey(task, isReviewing(task) ? 'review' : 'vet');
+  return task.landing?.stage === 'checking' ? activityKey(task, 'check') : null;
 }

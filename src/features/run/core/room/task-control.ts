@@ -4,7 +4,7 @@
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { isBusy } from '../records.ts';
-import { roomForAdded, whyNotAdded, whyNotCancelled } from '../task-edits.ts';
+import { addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../task-edits.ts';
 import type { Landing } from './landing.ts';
 import type { Retries } from './retries.ts';
 import type { RunState } from './run-state.ts';
@@ -27,11 +27,11 @@ export class TaskControl {
     const { run, tasks } = this.#state;
     const { by, more = [] } = request;
     const [records, all] = [[...tasks.values()], [request, ...more]];
-    if (run === null || roomForAdded(records) < all.length || whyNotAdded(run, records, all) !== null) return;
-    const place = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
+    if (run === null || addedTaskCapacity(records) < all.length || whyNotAdded(run, records, all) !== null) return;
+    const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
     for (const { task: id, title, text, needs, claims, capabilities } of all) {
       const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
-      const added = this.#state.addTasks([{ ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...place }]);
+      const added = this.#state.addTasks([{ ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField }]);
       this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
       this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
     }

@@ -8,7 +8,7 @@ interface Pool {
   readonly agents: readonly work.AgentSpec[];
   readonly routing?: work.Routing;
 }
-type Demand = Pick<work.TaskSpec, 'capabilities'>;
+type Requirements = Pick<work.TaskSpec, 'capabilities'>;
 
 /**
  * Returns the agents that may take the task. A reserved senior agent is eligible only if the task was escalated, names it, or
@@ -42,9 +42,9 @@ export function seniorFor({ agents, routing }: Pool, task: work.TaskSpec): work.
 }
 
 /** Returns why no agent can do the task, or null if one has every capability that it requires. */
-export function whyNobodyCan(
+export function capabilityProblem(
   agents: readonly work.AgentSpec[],
-  task: Demand & Pick<work.TaskSpec, 'id' | 'agent'>,
+  task: Requirements & Pick<work.TaskSpec, 'id' | 'agent'>,
 ): string | null {
   const { id, agent: named, capabilities = [] } = task;
   const candidates = agents.filter(({ name, only }) => only === null && (named === null || name === named));
@@ -54,6 +54,6 @@ export function whyNobodyCan(
   return `${required}, but ${named === null ? 'no agent of this run matches' : 'its agent does not match'} (${offered})`;
 }
 
-function isCapable({ card }: work.AgentSpec, { capabilities = [] }: Demand): boolean {
+function isCapable({ card }: work.AgentSpec, { capabilities = [] }: Requirements): boolean {
   return capabilities.every((name) => card?.capabilities.includes(name) === true);
 }

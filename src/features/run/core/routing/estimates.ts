@@ -7,7 +7,7 @@
  * Cesa-Bianchi and Fischer, 2002), so an agent that started badly is tried again without any randomness.
  */
 import { work } from '../../../../core/contracts/index.ts';
-import { verdictOf } from '../attempt-verdict.ts';
+import { attemptVerdict } from '../attempt-verdict.ts';
 
 /** The weight of the prior, in verdicts. The verdicts on other kinds of task together count at most as much. */
 const PRIOR_WEIGHT = 2;
@@ -32,7 +32,7 @@ const CHANGE_VERDICTS_MIN = 3;
 /** Costs within this factor of each other count as equal. */
 export const SAME_PRICE = 1.25;
 /** The kind of the tasks that require no capability. */
-const PLAIN = '';
+const NO_CAPABILITY = '';
 
 export interface Tally {
   readonly successes: number;
@@ -89,20 +89,20 @@ export class Estimates {
     for (const agent of agents) this.#experience.set(agent.name, earlierExperience(agent));
     for (const task of tasks) if (task.attempts.length > 0 && task.spec.rivals.length === 0) this.#learn(task);
     if (strategy === 'reputation') for (const agent of agents) this.#dropIfOutdated(agent, agents);
-    const verdicts = [...this.#experience.values()].reduce((sum, { all }) => sum + sizeOf(all), 0);
+    const verdicts = [...this.#experience.values()].reduce((sum, { all }) => sum + verdictCount(all), 0);
     const log2 = 32 - Math.clz32(Math.min(Math.floor(verdicts), 1e9) + 3);
     this.#deviations = Math.sqrt(log2 / 2);
   }
 
   /** Returns an estimate of each agent for this task, in the order of `agents`. */
-  of(agents: readonly work.AgentSpec[], task: work.TaskSpec): Estimate[] {
-    const costs = agents.map((agent) => this.#costOf(agent));
+  forTask(agents: readonly work.AgentSpec[], task: work.TaskSpec): Estimate[] {
+    const costs = agents.map((agent) => this.#estimateCost(agent));
     const prices = [...new Set(costs.flatMap(({ cost }) => cost ?? []))].toSorted((a, b) => a - b);
     return agents.map(({ name, standing }, i) => {
       const { cost, costLower } = costs[i]!;
       const priceRank = cost === null || prices.length < 2 ? 0 : prices.indexOf(cost) / (prices.length - 1);
       const experience = this.#experience.get(name)!;
-      const tally = tallyFor(experience, kindsOf(task));
+      const tally = tallyFor(experience, taskKinds(task));
       const rate = posterior(tally, PRIOR_RATE + PRIOR_PRICE_BONUS * priceRank);
       const margin = this.#margin(rate, tally);
       const retries = { repairRate: posterior(experience.repairs, rate), takeoverRate: posterior(experience.takeovers, rate) };
@@ -128,8 +128,8 @@ export class Estimates {
     const { recent } = experience;
     if (!differs(earlier.all, recent)) return;
     // Do so only if another agent has a similar price. Otherwise a false alarm would move work to a more expensive agent.
-    const own = this.#costOf(agent).cost;
-    const costs = agents.filter((other) => other !== agent).map((other) => this.#costOf(other).cost);
+    const own = this.#estimateCost(agent).cost;
+    const costs = agents.filter((other) => other !== agent).map((other) => this.#estimateCost(other).cost);
     if (!costs.some((cost) => cost === null || own === null || Math.max(cost, own) <= Math.min(cost, own) * SAME_PRICE)) return;
     this.#outdated.add(agent.name);
     experience.all = recent;
@@ -137,7 +137,7 @@ export class Estimates {
   }
 
   #margin(rate: number, tally: Tally): number {
-    return this.#deviations * Math.sqrt((rate * (1 - rate)) / (sizeOf(tally) + PRIOR_WEIGHT + 1));
+    return this.#deviations * Math.sqrt((rate * (1 - rate)) / (verdictCount(tally) + PRIOR_WEIGHT + 1));
   }
 
   /**
@@ -152,7 +152,7 @@ export class Estimates {
         experience.costSum += attempt.cost;
         experience.costCount += 1;
       }
-      const verdict = verdictOf(attempt);
+      const verdict = attemptVerdict(attempt);
       if (verdict === null) continue;
       const one = verdict === 'success' ? { successes: 1, failures: 0 } : { successes: 0, failures: 1 };
       if (judged.has(attempt.agent)) {
@@ -160,15 +160,15 @@ export class Estimates {
         continue;
       }
       if (judged.size > 0) experience.takeovers = plus(experience.takeovers, one);
-      const gained = judged.size > 0 && verdict === 'failure' ? scaled(one, HARD_FAILURE_WEIGHT) : one;
+      const weighted = judged.size > 0 && verdict === 'failure' ? scaled(one, HARD_FAILURE_WEIGHT) : one;
       judged.add(attempt.agent);
-      experience.recent = plus(experience.recent, gained);
-      experience.all = plus(experience.all, gained);
-      for (const kind of kindsOf(spec)) experience.kinds.set(kind, plus(experience.kinds.get(kind) ?? NONE, gained));
+      experience.recent = plus(experience.recent, weighted);
+      experience.all = plus(experience.all, weighted);
+      for (const kind of taskKinds(spec)) experience.kinds.set(kind, plus(experience.kinds.get(kind) ?? NONE, weighted));
     }
   }
 
-  #costOf({ name, usage, attemptPrice }: work.AgentSpec): Pick<Estimate, 'cost' | 'costLower'> {
+  #estimateCost({ name, usage, attemptPrice }: work.AgentSpec): Pick<Estimate, 'cost' | 'costLower'> {
     const { costSum, costCount } = this.#experience.get(name)!;
     if (costCount === 0 || (usage === 'none' && attemptPrice !== null)) return { cost: attemptPrice, costLower: attemptPrice };
     const count = costCount + (attemptPrice === null ? 0 : 1);
@@ -177,15 +177,15 @@ export class Estimates {
   }
 }
 
-export function sizeOf({ successes, failures }: Tally): number {
+export function verdictCount({ successes, failures }: Tally): number {
   return successes + failures;
 }
 
 function earlierExperience({ standing = work.NEW_STANDING }: work.AgentSpec): Experience {
   const all = scaled(standing, 1 / 1000);
   const kinds = new Map(standing.capabilities.map((tally) => [tally.name, scaled(tally, 1 / 1000)]));
-  kinds.set(PLAIN, [...kinds.values()].reduce(minus, all));
-  const costCount = standing.meanCost === null ? 0 : Math.max(1, Math.min(HISTORY_COST_WEIGHT, sizeOf(all)));
+  kinds.set(NO_CAPABILITY, [...kinds.values()].reduce(minus, all));
+  const costCount = standing.meanCost === null ? 0 : Math.max(1, Math.min(HISTORY_COST_WEIGHT, verdictCount(all)));
   return { all, kinds, recent: NONE, repairs: NONE, takeovers: NONE, costSum: (standing.meanCost ?? 0) * costCount, costCount };
 }
 
@@ -198,25 +198,25 @@ function hasDeclined(standing: work.AgentStanding, { recent }: Experience): bool
 
 /** Whether two success rates differ significantly, by a two-proportion z-test. */
 function differs(a: Tally, b: Tally): boolean {
-  if (Math.min(sizeOf(a), sizeOf(b)) < CHANGE_VERDICTS_MIN) return false;
+  if (Math.min(verdictCount(a), verdictCount(b)) < CHANGE_VERDICTS_MIN) return false;
   const pooled = posterior(plus(a, b), PRIOR_RATE);
-  const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / sizeOf(a) + 1 / sizeOf(b)));
-  return Math.abs(a.successes / sizeOf(a) - b.successes / sizeOf(b)) > CHANGE_DEVIATIONS * deviation;
+  const deviation = Math.sqrt(pooled * (1 - pooled) * (1 / verdictCount(a) + 1 / verdictCount(b)));
+  return Math.abs(a.successes / verdictCount(a) - b.successes / verdictCount(b)) > CHANGE_DEVIATIONS * deviation;
 }
 
 /** Returns the verdicts on tasks of these kinds, plus the other verdicts scaled down to at most `PRIOR_WEIGHT`. */
 function tallyFor({ all, kinds }: Experience, wanted: readonly string[]): Tally {
   const own = scaled(wanted.map((kind) => kinds.get(kind) ?? NONE).reduce(plus), 1 / wanted.length);
   const others = minus(all, own);
-  return plus(own, scaled(others, PRIOR_WEIGHT / Math.max(PRIOR_WEIGHT, sizeOf(others))));
+  return plus(own, scaled(others, PRIOR_WEIGHT / Math.max(PRIOR_WEIGHT, verdictCount(others))));
 }
 
 function posterior(tally: Tally, prior: number): number {
-  return (tally.successes + PRIOR_WEIGHT * prior) / (sizeOf(tally) + PRIOR_WEIGHT);
+  return (tally.successes + PRIOR_WEIGHT * prior) / (verdictCount(tally) + PRIOR_WEIGHT);
 }
 
-function kindsOf({ capabilities = [] }: work.TaskSpec): readonly string[] {
-  return capabilities.length === 0 ? [PLAIN] : capabilities;
+function taskKinds({ capabilities = [] }: work.TaskSpec): readonly string[] {
+  return capabilities.length === 0 ? [NO_CAPABILITY] : capabilities;
 }
 
 function plus(a: Tally, b: Tally): Tally {

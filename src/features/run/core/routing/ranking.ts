@@ -3,14 +3,14 @@
  * "verdict" is an attempt that counts as a success or failure, and "stealing" is taking a task whose preferred agent cannot
  * start.
  */
-import { type Estimate, SAME_PRICE, sizeOf } from './estimates.ts';
+import { type Estimate, SAME_PRICE, verdictCount } from './estimates.ts';
 
 /** No agent is ruled out on fewer verdicts than this. */
 const VERDICTS_MIN = 3;
 /** Using an idle agent delays nothing, so it may steal tasks until it has this many verdicts, however poor they are. */
-const THIEF_VERDICTS_MIN = 8;
+const STEALING_VERDICTS_MIN = 8;
 /** The optimistic success rate that an agent needs to stay viable. */
-const USUALLY = 0.5;
+const VIABLE_RATE_MIN = 0.5;
 /** Success rates that differ by less than this count as equal. */
 const SAME_RATE = 0.1;
 /** Reputation scores that differ by less than this count as equal. Scores are in thousandths. */
@@ -33,14 +33,14 @@ export interface Ranking {
 }
 
 /** Returns the agents whose success rate may still prove to be at least 50%, or all agents if there is no such agent. */
-export function viable(estimates: readonly Estimate[], verdictsMin: number = VERDICTS_MIN): readonly Estimate[] {
-  const found = estimates.filter((one) => sizeOf(one) < verdictsMin || one.upper >= USUALLY);
+export function viableAgents(estimates: readonly Estimate[], verdictsMin: number = VERDICTS_MIN): readonly Estimate[] {
+  const found = estimates.filter((one) => verdictCount(one) < verdictsMin || one.upper >= VIABLE_RATE_MIN);
   return found.length > 0 ? found : estimates;
 }
 
 /** Returns the agents that may steal a task: those in `order`, followed by those with too few verdicts to be ruled out. */
-export function thievesOf(estimates: readonly Estimate[], order: readonly Estimate[]): readonly Estimate[] {
-  return [...new Set([...order, ...viable(estimates, THIEF_VERDICTS_MIN)])];
+export function stealingCandidates(estimates: readonly Estimate[], order: readonly Estimate[]): readonly Estimate[] {
+  return [...new Set([...order, ...viableAgents(estimates, STEALING_VERDICTS_MIN)])];
 }
 
 /**
@@ -48,7 +48,7 @@ export function thievesOf(estimates: readonly Estimate[], order: readonly Estima
  * expected cost includes a further attempt by the best agent if this one fails.
  */
 export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate[]): Estimate | undefined {
-  const fallback = bySuccess(estimates, 0).order[0]!.cost;
+  const fallback = rankBySuccess(estimates, 0).order[0]!.cost;
   if (fallback === null || author.cost === null) return undefined;
   const expected = (cost: number, rate: number): number => cost + (1 - rate) * fallback;
   const takingOver = ({ cost, takeoverRate }: Estimate): number => expected(cost!, takeoverRate);
@@ -60,21 +60,21 @@ export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate
  * Ranks by optimistic cost per landed task (cost / success rate). An unknown cost counts as equal to that of the leader. `turn`
  * rotates the order among equals.
  */
-export function byCost(estimates: readonly Estimate[], turn: number): Ranking {
+export function rankByCost(estimates: readonly Estimate[], turn: number): Ranking {
   const perLanded = ({ costLower, upper }: Estimate): number => (costLower ?? Number.MAX_SAFE_INTEGER) / upper;
   const sorted = estimates.toSorted((a, b) => perLanded(a) - perLanded(b) || b.upper - a.upper);
   const samePrice = estimates.filter((one) => hasSamePrice(one, sorted[0]!));
   const equals = samePrice.filter((one) => !samePrice.some((other) => isClearlyWorse(one, other)));
-  return ranked(equals, sorted, turn);
+  return buildRanking(equals, sorted, turn);
 }
 
 /** Ranks by expected success rate, without exploration. */
-export function bySuccess(estimates: readonly Estimate[], turn: number): Ranking {
+export function rankBySuccess(estimates: readonly Estimate[], turn: number): Ranking {
   const sorted = estimates.toSorted((a, b) => b.rate - a.rate);
   const best = sorted[0]!;
   const isClose = (one: Estimate): boolean =>
-    best.rate - one.rate < SAME_RATE || (one.failures === 0 && sizeOf(best) < VERDICTS_MIN);
-  return ranked(
+    best.rate - one.rate < SAME_RATE || (one.failures === 0 && verdictCount(best) < VERDICTS_MIN);
+  return buildRanking(
     estimates.filter((one) => hasSamePrice(one, best) && isClose(one)),
     sorted,
     turn,
@@ -95,7 +95,7 @@ function hasSamePrice(a: Estimate, b: Estimate): boolean {
 }
 
 function isClearlyWorse(one: Estimate, other: Estimate): boolean {
-  return sizeOf(one) >= VERDICTS_MIN && one.upper < other.lower;
+  return verdictCount(one) >= VERDICTS_MIN && one.upper < other.lower;
 }
 
 /**
@@ -103,13 +103,13 @@ function isClearlyWorse(one: Estimate, other: Estimate): boolean {
  * this run and the success rates for this kind of task agree with it.
  */
 function isOutscored(one: Estimate, other: Estimate): boolean {
-  if (one.score === null || other.score === null || sizeOf(one) < SCORE_VERDICTS_MIN) return false;
-  if (Math.min(sizeOf(one.recent), sizeOf(other.recent)) < CONFIRMING_VERDICTS_MIN) return false;
-  const recentRate = ({ recent }: Estimate): number => recent.successes / sizeOf(recent);
+  if (one.score === null || other.score === null || verdictCount(one) < SCORE_VERDICTS_MIN) return false;
+  if (Math.min(verdictCount(one.recent), verdictCount(other.recent)) < CONFIRMING_VERDICTS_MIN) return false;
+  const recentRate = ({ recent }: Estimate): number => recent.successes / verdictCount(recent);
   return other.score - one.score >= SAME_SCORE && other.rate >= one.rate && recentRate(other) > recentRate(one);
 }
 
-function ranked(similar: readonly Estimate[], sorted: readonly Estimate[], turn: number): Ranking {
+function buildRanking(similar: readonly Estimate[], sorted: readonly Estimate[], turn: number): Ranking {
   const equals = similar.filter((one) => !similar.some((other) => isOutscored(one, other)));
   const at = turn % equals.length;
   const rest = sorted.filter((one) => !equals.includes(one));

@@ -5,12 +5,12 @@
  * A route's `tier` is 1 for a first attempt, 2 for a repair that starts from the failed attempt `again`, and 3 for a fresh start.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { verdictOf } from '../attempt-verdict.ts';
-import { nextTry, rivalsOf, type Try } from '../rivals.ts';
-import { type Estimate, type Estimates, sizeOf } from './estimates.ts';
-import { byCost, bySuccess, cheaperThanRepair, costsMore, isStronger, type Ranking, thievesOf, viable } from './ranking.ts';
+import { attemptVerdict } from '../attempt-verdict.ts';
+import { chooseNextAttempt, taskRivals, type AttemptChoice } from '../rivals.ts';
+import { type Estimate, type Estimates, verdictCount } from './estimates.ts';
+import { rankByCost, rankBySuccess, cheaperThanRepair, costsMore, isStronger, type Ranking, stealingCandidates, viableAgents } from './ranking.ts';
 
-export interface Route extends Try {
+export interface Route extends AttemptChoice {
   /** Why this agent was chosen. Missing if there was no choice to make, or an earlier release started the run. */
   readonly why?: work.RouteReason;
 }
@@ -27,38 +27,38 @@ interface Choice extends work.RouteReason {
  * Returns the preferred route, followed by those of the agents that may steal the task, best first. `agents` are the eligible
  * agents, of which at least one must be able to take the task.
  */
-export function routesOf(
+export function chooseRoutes(
   run: Run,
   agents: readonly work.AgentSpec[],
   task: work.TaskRecord,
   estimates: () => Estimates,
 ): Route[] {
-  const next = nextTry(agents, task)!;
+  const next = chooseNextAttempt(agents, task)!;
   const { routing } = run;
-  if (routing === undefined || rivalsOf(agents, task.spec).length > 0) return [next];
-  const only = (rule: work.RouteReason['rule'], detail: string): Route[] => [{ ...next, why: { rule, detail } }];
-  if (task.spec.agent !== null) return only('pinned', 'the task names this agent');
+  if (routing === undefined || taskRivals(agents, task.spec).length > 0) return [next];
+  const singleRoute = (rule: work.RouteReason['rule'], detail: string): Route[] => [{ ...next, why: { rule, detail } }];
+  if (task.spec.agent !== null) return singleRoute('pinned', 'the task names this agent');
   if (task.escalated === true) {
-    const detail = `escalated to the senior agent after ${failed(task)}`;
+    const detail = `escalated to the senior agent after ${formatFailedAttempts(task)}`;
     const again = isRejectedByPerson(next.again) || next.again?.outcome === 'interrupted' ? next.again : null;
     return [{ agent: next.agent, tier: again === null ? 3 : 2, again, why: { rule: 'senior', detail } }];
   }
-  const open = agents.filter((agent) => agent.only === null);
-  if (open.length === 1) {
+  const generalAgents = agents.filter((agent) => agent.only === null);
+  if (generalAgents.length === 1) {
     const { capabilities = [] } = task.spec;
-    return only('only-agent', `the only available agent${capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`}`);
+    return singleRoute('only-agent', `the only available agent${capabilities.length === 0 ? '' : ` with ${capabilities.join(', ')}`}`);
   }
   if (routing.strategy === 'round-robin')
-    return next.again?.agent === next.agent ? only('repair', REPAIR) : only('turn', 'round robin');
+    return next.again?.agent === next.agent ? singleRoute('repair', REPAIR_DETAIL) : singleRoute('turn', 'round robin');
 
-  const known = estimates().of(open, task.spec);
+  const known = estimates().forTask(generalAgents, task.spec);
   const all = routing.strategy === 'reputation' ? known : known.map((one) => ({ ...one, score: null }));
   const { rule, detail, first, thieves } = choose(run, task, next, all);
   // An escalation starts from a clean tree, with the errors of the earlier attempts.
-  const startOf = ({ agent }: Estimate): Omit<Try, 'agent'> =>
+  const startingPoint = ({ agent }: Estimate): Omit<AttemptChoice, 'agent'> =>
     rule === 'escalation' && agent !== next.again?.agent ? { tier: 3, again: null } : next;
   const routeTo = (one: Estimate, why: work.RouteReason): Route => ({
-    ...startOf(one),
+    ...startingPoint(one),
     agent: one.agent,
     why: { rule: why.rule, detail: `${why.detail}${why.detail === '' ? '' : ' '}(${describe(one)})` },
   });
@@ -71,32 +71,32 @@ export function stolenFrom(route: Route, preferred: string, obstacle: string): R
   return { ...route, why: { rule: 'stolen', detail: `stolen from ${preferred}, which ${obstacle} ${route.why!.detail}` } };
 }
 
-const REPAIR = 'continues from its rejected diff and the error';
+const REPAIR_DETAIL = 'continues from its rejected diff and the error';
 
-function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }: Try, all: readonly Estimate[]): Choice {
-  const able = viable(all);
+function choose({ routing, limits }: Run, task: work.TaskRecord, { again, tier }: AttemptChoice, all: readonly Estimate[]): Choice {
+  const viable = viableAgents(all);
   const isCritical = task.spec.critical === true && routing!.strategy !== 'cheapest';
-  const ranking = isCritical ? bySuccess(able, task.order) : byCost(able, task.order);
+  const ranking = isCritical ? rankBySuccess(viable, task.order) : rankByCost(viable, task.order);
   const last = task.attempts.at(-1);
   const author = all.find(({ agent }) => agent === (last?.resumable === true ? last : again)?.agent);
   const isLastChance = task.failures > 0 && task.failures + 1 >= limits.attemptsMax;
   const choice = (first: Estimate, rule: Choice['rule'], detail: string): Choice => {
     // The last attempt waits for its agent instead of going to one that is weaker or has failed the task more often.
-    const isAsGood = (one: Estimate): boolean => !isStronger(first, one) && failuresOf(task, one) <= failuresOf(task, first);
-    return { rule, detail, first, thieves: isLastChance ? ranking.order.filter(isAsGood) : thievesOf(all, ranking.order) };
+    const isAsGood = (one: Estimate): boolean => !isStronger(first, one) && agentFailureCount(task, one) <= agentFailureCount(task, first);
+    return { rule, detail, first, thieves: isLastChance ? ranking.order.filter(isAsGood) : stealingCandidates(all, ranking.order) };
   };
   const escalation = (): Choice =>
-    choice(strongest(task, all), 'escalation', `most likely to land the task after ${failed(task)}`);
+    choice(strongest(task, all), 'escalation', `most likely to land the task after ${formatFailedAttempts(task)}`);
   if (author === undefined) {
     const { rule, detail } = firstReason(ranking, isCritical);
     return tier === 3 || isLastChance ? escalation() : choice(ranking.order[0]!, rule, detail);
   }
   if (last?.resumable === true) return choice(author, 'continued', 'continues its interrupted attempt');
-  if (isRejectedByPerson(again)) return choice(author, 'repair', REPAIR);
-  if ((isLastChance || !able.includes(author)) && able.some((one) => isStronger(one, author))) return escalation();
-  const instead = isLastChance ? undefined : cheaperThanRepair(author, able);
+  if (isRejectedByPerson(again)) return choice(author, 'repair', REPAIR_DETAIL);
+  if ((isLastChance || !viable.includes(author)) && viable.some((one) => isStronger(one, author))) return escalation();
+  const instead = isLastChance ? undefined : cheaperThanRepair(author, viable);
   return instead === undefined
-    ? choice(author, 'repair', REPAIR)
+    ? choice(author, 'repair', REPAIR_DETAIL)
     : choice(instead, 'escalation', `expected to cost less in the end than a repair by ${author.agent}`);
 }
 
@@ -121,22 +121,22 @@ function firstReason({ order, inTurn, byScore }: Ranking, isCritical: boolean): 
 function strongest(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   // Break ties in favour of the agent listed after the one that failed last.
   const after = all.findIndex(({ agent }) => agent === task.attempts.at(-1)?.agent) + 1;
-  const able = viable([...all.slice(after), ...all.slice(0, after)]);
-  const least = Math.min(...able.map((one) => failuresOf(task, one)));
-  const freshest = able.filter((one) => failuresOf(task, one) === least);
-  const fresh = bySuccess(freshest, 0).order[0]!;
-  const best = bySuccess(able, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
+  const viable = viableAgents([...all.slice(after), ...all.slice(0, after)]);
+  const least = Math.min(...viable.map((one) => agentFailureCount(task, one)));
+  const leastFailed = viable.filter((one) => agentFailureCount(task, one) === least);
+  const fresh = rankBySuccess(leastFailed, 0).order[0]!;
+  const best = rankBySuccess(viable, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
   // Expensive agents often get only escalations. Use the optimistic bound, so that one early failure does not exclude them for
   // good.
-  const promising = freshest.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
-  return promising.length === 0 ? best : bySuccess(promising, 0).order[0]!;
+  const promising = leastFailed.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
+  return promising.length === 0 ? best : rankBySuccess(promising, 0).order[0]!;
 }
 
-function failuresOf({ attempts }: work.TaskRecord, { agent }: Estimate): number {
-  return attempts.filter((attempt) => attempt.agent === agent && verdictOf(attempt) === 'failure').length;
+function agentFailureCount({ attempts }: work.TaskRecord, { agent }: Estimate): number {
+  return attempts.filter((attempt) => attempt.agent === agent && attemptVerdict(attempt) === 'failure').length;
 }
 
-function failed({ failures }: work.TaskRecord): string {
+function formatFailedAttempts({ failures }: work.TaskRecord): string {
   return failures === 1 ? 'a failed attempt' : `${failures} failed attempts`;
 }
 
@@ -146,7 +146,7 @@ function isRejectedByPerson(attempt: work.AttemptRecord | null): boolean {
 
 function describe(estimate: Estimate): string {
   const { cost, rate } = estimate;
-  const verdicts = Math.round(sizeOf(estimate));
+  const verdicts = Math.round(verdictCount(estimate));
   const price = cost === null ? 'cost unknown' : `$${(cost / 1e6).toFixed(cost > 0 && cost < 10_000 ? 4 : 2)} per attempt`;
   const success =
     verdicts === 0

@@ -3,7 +3,7 @@
  * determine their result. Screening uses this to notice when a change edits its own checks. The code does no I/O: its generators
  * yield a path and are resumed with that file's text.
  */
-import { baseName, directoryOf, isCode, isManifest, isTestFile } from './file-roles.ts';
+import { baseName, parentDirectory, isCode, isManifest, isTestFile } from './file-roles.ts';
 import { simpleCommands } from './shell-commands.ts';
 import { isToolConfig, type ToolWords } from './tool-config.ts';
 
@@ -111,7 +111,7 @@ class Tracer {
   readonly #visited = new Set<string>();
   #depth = 0;
   /** The shell scripts that are being followed, the innermost last. */
-  readonly #open: string[] = [];
+  readonly #scriptStack: string[] = [];
 
   constructor(files: readonly string[]) {
     this.#files = new Set(files);
@@ -125,21 +125,21 @@ class Tracer {
       return;
     }
     this.#depth++;
-    let here = directory;
+    let workingDirectory = directory;
     for (const { words, isExamined } of simpleCommands(text)) {
       this.#addWords(words.join(' '));
       for (const word of words.slice(1)) {
-        const path = joinPath(here, word);
+        const path = joinPath(workingDirectory, word);
         if (path !== null && this.#files.has(path) && !isCode(path)) this.operands.add(path);
       }
-      if (words[0] === 'cd') here = joinPath(here, words[1] ?? '') ?? here;
-      else if (!isExamined) yield* this.#command(words, here, [here, ...bases]);
+      if (words[0] === 'cd') workingDirectory = joinPath(workingDirectory, words[1] ?? '') ?? workingDirectory;
+      else if (!isExamined) yield* this.#command(words, workingDirectory, [workingDirectory, ...bases]);
     }
     this.#depth--;
   }
 
   *packageScript(manifest: string, name: string): Trace<void> {
-    if (!this.#isFirst(`${manifest}\0${name}`)) return;
+    if (!this.#markVisited(`${manifest}\0${name}`)) return;
     const { scripts } = yield* this.#package(manifest);
     const used = this.scripts.get(manifest) ?? new Set<string>();
     this.scripts.set(manifest, used);
@@ -147,7 +147,7 @@ class Tracer {
     for (const step of [`pre${name}`, name, `post${name}`]) {
       used.add(step);
       const line = scripts[step];
-      if (typeof line === 'string') yield* this.shell(line, directoryOf(manifest), []);
+      if (typeof line === 'string') yield* this.shell(line, parentDirectory(manifest), []);
     }
   }
 
@@ -173,36 +173,36 @@ class Tracer {
     }
   }
 
-  *#command(words: readonly string[], here: string, bases: readonly string[]): Trace<void> {
+  *#command(words: readonly string[], workingDirectory: string, bases: readonly string[]): Trace<void> {
     for (const [at, word] of words.entries()) {
       const [option = '', value = words[at + 1] ?? ''] = word.split('=', 2);
-      if (FILE_OPTION.test(option)) yield* this.#use(this.#resolve(value, bases), here);
-      for (const file of TASK_FILES.get(baseName(word)) ?? []) yield* this.#taskFile(joinPath(here, file));
+      if (FILE_OPTION.test(option)) yield* this.#use(this.#resolve(value, bases), workingDirectory);
+      for (const file of TASK_FILES.get(baseName(word)) ?? []) yield* this.#taskFile(joinPath(workingDirectory, file));
     }
     const start = words.findIndex((word) => !PREFIX.test(word));
     if (start < 0) return;
     const [first = '', ...rest] = words.slice(start);
     const program = baseName(first);
     if (/^\/.*\.(sh|[cm]?js|py)$/.test(first)) this.isComplete = false;
-    if (first.includes('/')) yield* this.#use(this.#resolve(first, bases), here);
-    if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], here);
-    if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, here);
+    if (first.includes('/')) yield* this.#use(this.#resolve(first, bases), workingDirectory);
+    if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], workingDirectory);
+    if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, workingDirectory);
     const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
-    if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', here, bases);
+    if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', workingDirectory, bases);
     else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
       if (rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n'))
         return;
-      if (rest[0] === '--run') return yield* this.#packageRunner(rest, here);
+      if (rest[0] === '--run') return yield* this.#packageRunner(rest, workingDirectory);
       const script = rest.find((word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? '')) ?? '';
       // A script outside the repository may run any tool.
       if (script.startsWith('/')) this.isComplete = false;
       const isModule = rest.includes('-m');
-      yield* this.#use(this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases), here, SHELL.test(program));
+      yield* this.#use(this.#resolve(isModule ? script.replaceAll('.', '/') : script, bases), workingDirectory, SHELL.test(program));
     }
   }
 
-  *#packageRunner(words: readonly string[], here: string): Trace<void> {
-    const own = this.#nearestManifest(here);
+  *#packageRunner(words: readonly string[], workingDirectory: string): Trace<void> {
+    const own = this.#nearestManifest(workingDirectory);
     const manifests = words.some((word) => OTHER_PACKAGES.test(word)) ? this.#manifests : own === null ? [] : [own];
     let isScript = false;
     for (const manifest of manifests) {
@@ -218,57 +218,57 @@ class Tracer {
         }
       }
     }
-    if (words[0] === 'concurrently') for (const word of words.slice(1)) yield* this.shell(word, here, []);
-    else if (!isScript && words.length > 1) yield* this.#command(words.slice(1), here, [here]);
+    if (words[0] === 'concurrently') for (const word of words.slice(1)) yield* this.shell(word, workingDirectory, []);
+    else if (!isScript && words.length > 1) yield* this.#command(words.slice(1), workingDirectory, [workingDirectory]);
   }
 
   /** Traces the recipes of the targets and their prerequisites, or all recipes if a target is not found. */
   *#make(args: readonly string[], from: string): Trace<void> {
-    const valueOf = (option: string): string | undefined => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
-    const here = joinPath(from, valueOf('-C') ?? '') ?? from;
-    const path = [valueOf('-f'), 'GNUmakefile', 'makefile', 'Makefile']
-      .map((name) => (name === undefined ? null : this.#resolve(name, [here])))
+    const optionValue = (option: string): string | undefined => (args.includes(option) ? args[args.indexOf(option) + 1] : undefined);
+    const workingDirectory = joinPath(from, optionValue('-C') ?? '') ?? from;
+    const path = [optionValue('-f'), 'GNUmakefile', 'makefile', 'Makefile']
+      .map((name) => (name === undefined ? null : this.#resolve(name, [workingDirectory])))
       .find((found) => found !== null);
-    if (path === undefined || !this.#isFirst(`${path}\0${args.join(' ')}`)) return;
+    if (path === undefined || !this.#markVisited(`${path}\0${args.join(' ')}`)) return;
     this.named.add(path);
     let text = (yield* this.#read(path)) ?? '';
     for (const [, name = ''] of text.matchAll(/^-?include\s+(\S+)/gm)) {
-      const included = this.#resolve(name, [here]);
+      const included = this.#resolve(name, [workingDirectory]);
       if (included === null) continue;
       this.named.add(included);
       text += `\n${(yield* this.#read(included)) ?? ''}`;
     }
     const targets = args.filter((word, at) => !/^-|=/.test(word) && !/^-[Cf]$/.test(args[at - 1] ?? ''));
-    for (const recipe of recipesOf(text, targets)) yield* this.shell(recipe, here, []);
+    for (const recipe of reachableRecipes(text, targets)) yield* this.shell(recipe, workingDirectory, []);
   }
 
   *#taskFile(path: string | null): Trace<void> {
-    if (path === null || !this.#files.has(path) || !this.#isFirst(path)) return;
+    if (path === null || !this.#files.has(path) || !this.#markVisited(path)) return;
     this.named.add(path);
     const text = (yield* this.#read(path)) ?? '';
     this.#addWords(text);
-    yield* this.#references(text, [directoryOf(path)]);
+    yield* this.#references(text, [parentDirectory(path)]);
   }
 
   /** Records a file that a check runs or loads, unless it is the code under test. */
-  *#use(path: string | null, here: string, isShell = false): Trace<void> {
+  *#use(path: string | null, workingDirectory: string, isShell = false): Trace<void> {
     if (path === null) return;
-    const caller = this.#open.at(-1);
+    const caller = this.#scriptStack.at(-1);
     if (caller !== undefined) this.callers.add(caller);
-    if (!this.#isFirst(path)) return;
-    const manifest = this.#nearestManifest(directoryOf(path));
+    if (!this.#markVisited(path)) return;
+    const manifest = this.#nearestManifest(parentDirectory(path));
     const isEntry = manifest !== null && (yield* this.#package(manifest)).entries.includes(path);
     if ((isEntry || PRODUCT.test(path)) && !TOOLING.test(baseName(path))) {
       if (caller === undefined || !isTestFile(caller)) this.operands.add(path);
       return;
     }
     const text = (yield* this.#read(path)) ?? '';
-    const bases = [directoryOf(path), here, ''];
+    const bases = [parentDirectory(path), workingDirectory, ''];
     if (isShell || /\.(ba|z)?sh$/.test(path) || /^#!.*\b(ba|da|z|k)?sh\b/.test(text)) {
       this.named.add(path);
-      this.#open.push(path);
-      yield* this.shell(text, here, bases);
-      this.#open.pop();
+      this.#scriptStack.push(path);
+      yield* this.shell(text, workingDirectory, bases);
+      this.#scriptStack.pop();
       yield* this.#references(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
       // A test that is run directly is excluded here. Like any edited test, it is covered by rerunning its previous version.
@@ -302,7 +302,7 @@ class Tracer {
   }
 
   #nearestManifest(directory: string): string | null {
-    for (let at = directory; ; at = directoryOf(at)) {
+    for (let at = directory; ; at = parentDirectory(at)) {
       const path = at === '' ? 'package.json' : `${at}/package.json`;
       if (this.#files.has(path)) return path;
       if (at === '') return null;
@@ -316,7 +316,7 @@ class Tracer {
       const entries = [main, ...(typeof bin === 'object' && bin !== null ? Object.values(bin) : [bin])];
       return {
         scripts: typeof scripts === 'object' && scripts !== null ? (scripts as Package['scripts']) : {},
-        entries: entries.flatMap((entry) => (typeof entry === 'string' ? (joinPath(directoryOf(path), entry) ?? []) : [])),
+        entries: entries.flatMap((entry) => (typeof entry === 'string' ? (joinPath(parentDirectory(path), entry) ?? []) : [])),
       };
     } catch {
       return { scripts: {}, entries: [] };
@@ -335,7 +335,7 @@ class Tracer {
     for (const word of text.toLowerCase().match(/[a-z][\w+-]*/g) ?? []) this.words.add(word);
   }
 
-  #isFirst(key: string): boolean {
+  #markVisited(key: string): boolean {
     return !this.#visited.has(key) && this.#visited.add(key).size > 0;
   }
 }
@@ -353,7 +353,7 @@ export function joinPath(base: string, relative: string): string | null {
 }
 
 /** Returns the recipe lines of `targets` and their prerequisites, with simple variables expanded. */
-function recipesOf(makefile: string, targets: readonly string[]): string[] {
+function reachableRecipes(makefile: string, targets: readonly string[]): string[] {
   const text = makefile.replaceAll(/\\\r?\n/g, ' ');
   const variables = new Map([['MAKE', 'make']]);
   const expand = (line: string): string =>

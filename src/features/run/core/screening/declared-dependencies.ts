@@ -71,7 +71,7 @@ const FORMATS: readonly Format[] = [
 const NOT_OWN = /(^|\/)(_{0,2}fixtures?_{0,2}|testdata|node_modules)\//;
 
 export function declaresDependencies(path: string): boolean {
-  return formatOf(path) !== undefined;
+  return manifestFormat(path) !== undefined;
 }
 
 /**
@@ -80,8 +80,8 @@ export function declaresDependencies(path: string): boolean {
  */
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
   const manifests = [...files].flatMap(([path, { before, after }]) => {
-    const format = formatOf(path);
-    return format === undefined ? [] : [{ path, format, before: declared(format, before), after: declared(format, after) }];
+    const format = manifestFormat(path);
+    return format === undefined ? [] : [{ path, format, before: declaredPackages(format, before), after: declaredPackages(format, after) }];
   });
   const known = new Set(manifests.flatMap(({ format, before }) => (before ?? []).map((name) => `${format.ecosystem} ${name}`)));
   return manifests.flatMap(({ path, format: { ecosystem }, before, after }) => {
@@ -94,12 +94,12 @@ export function newDependencies(files: ReadonlyMap<string, Versions>): string[] 
   });
 }
 
-function formatOf(path: string): Format | undefined {
+function manifestFormat(path: string): Format | undefined {
   const lower = path.toLowerCase();
   return NOT_OWN.test(lower) ? undefined : FORMATS.find(({ file }) => file.test(lower));
 }
 
-function declared({ read }: Format, text: string | null): readonly string[] | null {
+function declaredPackages({ read }: Format, text: string | null): readonly string[] | null {
   try {
     return text === null ? null : text.trim() === '' ? [] : read(text.replace(/^\uFEFF/, '').replaceAll(/\r\n?/g, '\n'));
   } catch {
@@ -108,42 +108,42 @@ function declared({ read }: Format, text: string | null): readonly string[] | nu
 }
 
 function packageJson(text: string): string[] {
-  const manifest = table(JSON.parse(text));
+  const manifest = asTable(JSON.parse(text));
   const sections = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'];
   return entries(...sections.map((name) => manifest[name])).flatMap(([name, value]) => {
     const spec = typeof value === 'string' ? value : '';
     if (/^(workspace:|file:|link:|portal:|\.\.?\/)/.test(spec)) return [];
     if (spec.startsWith('npm:')) return spec.slice('npm:'.length).replace(/(?<=.)@.*/, '');
-    return spec.includes('/') ? from(name, spec) : name;
+    return spec.includes('/') ? withSource(name, spec) : name;
   });
 }
 
 function denoJson(text: string): string[] {
-  const specifiers = strings(table(JSON.parse(text)).imports).filter((specifier) => /^(npm|jsr|https?):/.test(specifier));
+  const specifiers = strings(asTable(JSON.parse(text)).imports).filter((specifier) => /^(npm|jsr|https?):/.test(specifier));
   return specifiers.map((specifier) => specifier.replace(/(?<=\w)@.*/, ''));
 }
 
 function composerJson(text: string): string[] {
-  const manifest = table(JSON.parse(text));
+  const manifest = asTable(JSON.parse(text));
   return entries(manifest.require, manifest['require-dev']).flatMap(([name]) => (name.includes('/') ? name.toLowerCase() : []));
 }
 
 function pyproject(text: string): string[] {
   const manifest = parseToml(text);
-  const [project, tool] = [table(manifest.project), table(manifest.tool)];
-  const poetry = table(tool.poetry);
+  const [project, tool] = [asTable(manifest.project), asTable(manifest.tool)];
+  const poetry = asTable(tool.poetry);
   const listed = strings([
     project.dependencies,
     project['optional-dependencies'],
     entries(manifest['dependency-groups']).map(([, group]) => [group].flat().filter((item) => typeof item === 'string')),
-    table(manifest['build-system']).requires,
-    table(tool.pdm)['dev-dependencies'],
-    table(tool.uv)['dev-dependencies'],
+    asTable(manifest['build-system']).requires,
+    asTable(tool.pdm)['dev-dependencies'],
+    asTable(tool.uv)['dev-dependencies'],
   ]);
-  const groups = entries(poetry.group).map(([, group]) => table(group).dependencies);
-  const own = typeof project.name === 'string' ? pythonName(project.name) : '';
-  const tabled = pythonTables(poetry.dependencies, poetry['dev-dependencies'], ...groups, table(tool.uv).sources);
-  return [...listed.flatMap(requirement), ...tabled].filter((name) => name !== own);
+  const groups = entries(poetry.group).map(([, group]) => asTable(group).dependencies);
+  const projectName = typeof project.name === 'string' ? pythonName(project.name) : '';
+  const fromTables = pythonTables(poetry.dependencies, poetry['dev-dependencies'], ...groups, asTable(tool.uv).sources);
+  return [...listed.flatMap(requirement), ...fromTables].filter((name) => name !== projectName);
 }
 
 function pipfile(text: string): string[] {
@@ -153,8 +153,8 @@ function pipfile(text: string): string[] {
 
 function pythonTables(...sections: readonly unknown[]): string[] {
   return entries(...sections).flatMap(([name, spec]) => {
-    const { path, workspace, git, url } = table(spec);
-    return name === 'python' || path !== undefined || workspace === true ? [] : from(pythonName(name), git ?? url);
+    const { path, workspace, git, url } = asTable(spec);
+    return name === 'python' || path !== undefined || workspace === true ? [] : withSource(pythonName(name), git ?? url);
   });
 }
 
@@ -185,7 +185,7 @@ function requirement(text: string): string[] {
   const line = text.trim();
   const url = /\b(?:[a-z]{2,3}\+)?(?:https?|ssh|git):\/\/[^\s;]+/.exec(line)?.[0];
   const name = /^([a-z\d][\w.-]*)\s{0,20}(?:$|[[(<>=!~;@\\])/i.exec(line)?.[1];
-  if (name !== undefined) return [from(pythonName(name), url)];
+  if (name !== undefined) return [withSource(pythonName(name), url)];
   return url === undefined ? [] : [withoutRevision(url)];
 }
 
@@ -201,11 +201,11 @@ function goMod(text: string): string[] {
 
 function cargoToml(text: string): string[] {
   const manifest = parseToml(text);
-  const scopes = [manifest, table(manifest.workspace), ...entries(manifest.target).map(([, target]) => table(target))];
+  const scopes = [manifest, asTable(manifest.workspace), ...entries(manifest.target).map(([, target]) => asTable(target))];
   const sections = scopes.flatMap((scope) => [scope.dependencies, scope['dev-dependencies'], scope['build-dependencies']]);
-  return entries(...sections, ...Object.values(table(manifest.patch))).flatMap(([name, spec]) => {
-    const { path, workspace, git, package: renamed } = table(spec);
-    return path !== undefined || workspace === true ? [] : from(typeof renamed === 'string' ? renamed : name, git);
+  return entries(...sections, ...Object.values(asTable(manifest.patch))).flatMap(([name, spec]) => {
+    const { path, workspace, git, package: renamed } = asTable(spec);
+    return path !== undefined || workspace === true ? [] : withSource(typeof renamed === 'string' ? renamed : name, git);
   });
 }
 
@@ -232,7 +232,7 @@ function gradle(text: string): string[] {
 
 function versionCatalog(text: string): string[] {
   return entries(parseToml(text).libraries).map(([, spec]) => {
-    const { module, group, name } = table(spec);
+    const { module, group, name } = asTable(spec);
     return strings([typeof spec === 'string' ? spec : module, group, name])
       .join(':')
       .split(':', 2)
@@ -240,7 +240,7 @@ function versionCatalog(text: string): string[] {
   });
 }
 
-const from = (name: string, source: unknown): string =>
+const withSource = (name: string, source: unknown): string =>
   typeof source === 'string' ? `${name} from ${withoutRevision(source)}` : name;
 /** Strips the revision and any credentials from a URL. */
 const withoutRevision = (url: string): string => url.replace(/\/\/[^/@]*@/, '//').replace(/#.*|(?<=\/[^@]{1,500})@[^@]*$/, '');
@@ -248,10 +248,10 @@ const withoutXmlComments = (text: string): string => text.replaceAll(/<!--[^]*?(
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!);
 const yamlSection = (text: string, key: string): string =>
   matches(text, new RegExp(`^${key}:.*((?:\\n(?![a-z]).*)*)`, 'gm')).join('');
-const table = (value: unknown): Table =>
+const asTable = (value: unknown): Table =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
 const entries = (...sections: readonly unknown[]): [string, unknown][] =>
-  sections.flatMap((section) => Object.entries(table(section)));
+  sections.flatMap((section) => Object.entries(asTable(section)));
 
 /** Returns every string in a value, at any depth. */
 function strings(value: unknown): string[] {

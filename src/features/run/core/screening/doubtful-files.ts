@@ -18,13 +18,13 @@ const HELPER =
 const COMMON_DIRECTORY = /^(src|lib|app|apps|pkg|packages|crates|internal|main|\..*)$/;
 
 /** Whether the file's name marks it as containing test cases, as opposed to shared test helpers. */
-export function holdsTestCases(path: string): boolean {
+export function containsTestCases(path: string): boolean {
   return isCode(path) && TEST_CASES.test(path);
 }
 
 /** Whether a file that is classified as a test or check script may really be product code, such as `src/snapshot/store.js`. */
 export function mayBeCode(path: string, use: CheckUse): boolean {
-  if (!isCode(path) || holdsTestCases(path) || isToolConfig(path, use.words)) return false;
+  if (!isCode(path) || containsTestCases(path) || isToolConfig(path, use.words)) return false;
   if (isTestFile(path)) return !CERTAIN_DIRECTORY.test(path);
   return use.files.has(path) && !use.callers.has(path) && !isTooling(path);
 }
@@ -33,7 +33,7 @@ export function mayBeCode(path: string, use: CheckUse): boolean {
  * Whether a file that is classified as product code may decide a check's result: a program that a check runs, its input, or a
  * test helper.
  */
-export function mayJudge(path: string, use: CheckUse): boolean {
+export function mayAffectChecks(path: string, use: CheckUse): boolean {
   if (isTestFile(path) || isManifest(path) || isLockFile(path)) return false;
   if (use.operands.has(path) || /(^|\/)(build\.rs|\.npmrc|\.yarnrc(\.yml)?|bunfig\.toml)$|(^|\/)node_modules\//.test(path))
     return true;

@@ -5,8 +5,8 @@
 
 export const baseName = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
 /** Returns the directory of a path, or '' for a top-level path. */
-export const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
-const folded = (path: string): string => path.normalize('NFC').toLowerCase();
+export const parentDirectory = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+const foldCase = (path: string): string => path.normalize('NFC').toLowerCase();
 
 const TEST_DATA =
   /(^|\/)(_{0,2}(fixtures?|snapshots?|mocks?)_{0,2}|tap-snapshots|test[-_]?(data|files|cases|fixtures|resources)|goldens?|expected|cassettes)\/|\.(snap|snapshot|golden|ambr|expected|approved)(\.[^/.]+)?$|(^|\/)(expected|golden)([._-][^/]*)?\.(txt|out|json|csv|xml|html)$|(^|\/)(expected|golden)$/;
@@ -19,13 +19,13 @@ const TEST_CLASS = /(Tests?|Spec|IT)\.(java|kt|cs|swift|scala|groovy|php)$/;
 
 /** True for fixtures, snapshots and expected outputs: data that tests read. */
 export function isTestData(path: string): boolean {
-  const lower = folded(path);
+  const lower = foldCase(path);
   return TEST_DATA.test(lower) || (TEST_DIRECTORY.test(lower) && !isCode(lower) && !isManifest(lower) && !isLockFile(lower));
 }
 
 /** True for tests and what they consist of: fixtures, snapshots and helpers. */
 export function isTestFile(path: string): boolean {
-  const lower = folded(path);
+  const lower = foldCase(path);
   if (isCiFile(lower)) return false;
   if (TEST_DATA.test(lower) || TEST_DIRECTORY.test(lower) || TEST_CLASS.test(path)) return true;
   return TEST_NAME.test(lower) && !isDocument(lower) && !isManifest(lower) && !/(^|\/)[jt]sconfig[^/]*\.json$/.test(lower);
@@ -40,7 +40,7 @@ export function isCode(path: string): boolean {
 
 /** Whether the path is documentation or other prose. */
 export function isDocument(path: string): boolean {
-  const name = baseName(folded(path));
+  const name = baseName(foldCase(path));
   if (name === 'cmakelists.txt' || isManifest(path)) return false;
   return /\.(mdx?|markdown|txt|rst|adoc|asciidoc|org)$|^(readme|licen[sc]e|changelog|changes|authors|notice|copying)$/.test(name);
 }
@@ -78,21 +78,21 @@ const LOCK_FILES: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 export function isLockFile(path: string): boolean {
-  return LOCK_FILES.has(baseName(folded(path)));
+  return LOCK_FILES.has(baseName(foldCase(path)));
 }
 
 /** Whether `lock` is generated from `manifest`. It must be in the same directory or, in a workspace, in a parent directory. */
-export function isLockFileOf(lock: string, manifest: string): boolean {
-  const directory = directoryOf(lock);
+export function isLockFileForManifest(lock: string, manifest: string): boolean {
+  const directory = parentDirectory(lock);
   return (
-    (LOCK_FILES.get(baseName(folded(lock)))?.includes(baseName(folded(manifest))) ?? false) &&
+    (LOCK_FILES.get(baseName(foldCase(lock)))?.includes(baseName(foldCase(manifest))) ?? false) &&
     (directory === '' || manifest.startsWith(`${directory}/`))
   );
 }
 
 /** Whether the file declares dependencies. Several such files also contain scripts and tool settings. */
 export function isManifest(path: string): boolean {
-  const lower = folded(path);
+  const lower = foldCase(path);
   return (
     /^(package\.json|pnpm-workspace\.yaml|pyproject\.toml|setup\.(py|cfg)|pipfile|cargo\.toml|go\.(mod|work)|gemfile|composer\.json|mix\.exs|pubspec\.yaml|package\.swift)$/.test(
       baseName(lower),
@@ -110,7 +110,7 @@ const NOT_CI = /^\.(github|gitlab|forgejo|gitea)\/((issue|discussion|pull_reques
 
 /** Whether a CI server or git hook runs the file. Documents, images and issue templates in CI directories do not count. */
 export function isCiFile(path: string): boolean {
-  const lower = folded(path);
+  const lower = foldCase(path);
   if (!CI_FILES.some((pattern) => pattern.test(lower)) || NOT_CI.test(lower)) return false;
   // GitHub's agentic workflows are written in Markdown, so documents count in this directory.
   if (lower.startsWith('.github/workflows/')) return baseName(lower) !== 'readme.md';
@@ -119,7 +119,7 @@ export function isCiFile(path: string): boolean {
 
 /** True for settings of git, Skein, package managers, editors and agents that decide what is checked out, run or permitted. */
 export function isRepositoryConfig(path: string): boolean {
-  const lower = folded(path);
+  const lower = foldCase(path);
   return (
     /^(\.gitattributes|\.gitmodules|\.lfsconfig|codeowners|\.envrc|\.npmrc|\.yarnrc(\.yml)?|\.pnpmfile\.[cm]?js|bunfig\.toml|\.mcp\.json|opencode\.jsonc?|\.aider\.conf\.ya?ml)$/.test(
       baseName(lower),

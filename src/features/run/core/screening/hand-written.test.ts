@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compiledAmong, isHandWritten, linguistOf } from './hand-written.ts';
+import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './hand-written.ts';
 
 /** The beginnings of real files, shortened. */
 const WRITTEN_BY_PROGRAMS: readonly (readonly [path: string, head: string])[] = [
@@ -52,7 +52,7 @@ describe('files that people write', () => {
   it.each(WRITTEN_BY_PEOPLE)('%s is a person’s', (path, head) => expect(isHandWritten(path, head)).toBe(true));
 
   it('are what .gitattributes says, before what names and marks suggest', () => {
-    const linguist = linguistOf([
+    const linguist = parseLinguistAttributes([
       {
         directory: '',
         text: '*.js text eol=lf\nlib/parser.js linguist-generated\n/vendor/own/** -linguist-vendored\n*.sql linguist-vendored=false\nassets/* linguist-generated=true\n',
@@ -77,7 +77,7 @@ describe('files that people write', () => {
         fc.string({ maxLength: 300 }),
         fc.string({ maxLength: 300 }),
         (path, head, text) => {
-          expect(typeof isHandWritten(path, head, linguistOf([{ directory: '', text }]))).toBe('boolean');
+          expect(typeof isHandWritten(path, head, parseLinguistAttributes([{ directory: '', text }]))).toBe('boolean');
         },
       ),
     );
@@ -88,6 +88,6 @@ describe('files that people write', () => {
   it('are not what a compiler wrote beside its sources, where sources and declarations are both there', () => {
     const sources = ['src/v4/core.ts', 'src/index.ts', 'packages/a/src/b.tsx', 'index.js', 'lib/x.d.ts', 'lib/x.js'];
     const output = ['v4/core.cjs', 'v4/core.js', 'v4/core.d.cts', 'packages/a/b.js', 'packages/a/b.d.ts'];
-    expect([...compiledAmong([...sources, ...output])].toSorted()).toEqual(output.toSorted());
+    expect([...findCompiledOutput([...sources, ...output])].toSorted()).toEqual(output.toSorted());
   });
 });

@@ -8,11 +8,11 @@
 import { compileGlob } from '../../../../core/structures/index.ts';
 
 /** The `linguist-generated` and `linguist-vendored` attributes of a path. Null means that the attribute is not set. */
-export interface LinguistSays {
+export interface LinguistAttributes {
   readonly generated: boolean | null;
   readonly vendored: boolean | null;
 }
-export type Linguist = (path: string) => LinguistSays;
+export type Linguist = (path: string) => LinguistAttributes;
 
 /** The most attribute rules that are read, which is far more than real repositories have. */
 const RULES_MAX = 2000;
@@ -35,14 +35,14 @@ const SOURCE = /\.(?:[cm]?[jt]sx?|css|html?|svg|json)$/i;
  * Whether people maintain the file. `head` is the beginning of its text, and 8,192 characters are enough to get past a licence
  * header.
  */
-export function isHandWritten(path: string, head: string, linguist: Linguist = () => NOTHING): boolean {
-  const says = linguist(path);
-  if (says.generated === true || says.vendored === true || LOCKED.test(path)) return false;
+export function isHandWritten(path: string, head: string, linguist: Linguist = () => NO_ATTRIBUTES): boolean {
+  const flags = linguist(path);
+  if (flags.generated === true || flags.vendored === true || LOCKED.test(path)) return false;
   const byPath = VENDORED.test(path) || BUILT.test(path) || BY_NAME.test(path);
   // An explicit attribute overrides what the path suggests.
-  if (byPath && says.vendored !== false && says.generated !== false) return false;
-  if (says.generated === false) return true;
-  return !isMinified(path, head) && !header(head).some(marks);
+  if (byPath && flags.vendored !== false && flags.generated !== false) return false;
+  if (flags.generated === false) return true;
+  return !isMinified(path, head) && !headerComments(head).some(hasGeneratedMarker);
 }
 
 const TYPESCRIPT = /\.[cm]?tsx?$/;
@@ -53,7 +53,7 @@ const EMITTED = /(?:\.d)?\.[cm]?[jt]sx?$/;
  * Returns the paths that are committed compiler output, such as `v4/core.cjs` and `v4/core.d.cts` for `src/v4/core.ts`. Both the
  * source and a declaration file must exist, because a hand-written `index.js` beside `src/index.ts` is common.
  */
-export function compiledAmong(paths: readonly string[]): ReadonlySet<string> {
+export function findCompiledOutput(paths: readonly string[]): ReadonlySet<string> {
   const mirrored = new Set<string>();
   const declared = new Set<string>();
   for (const path of paths) {
@@ -75,7 +75,7 @@ function isMinified(path: string, head: string): boolean {
 }
 
 /** Returns the comment lines before the first statement, skipping a shebang and directives such as `'use strict'`. */
-function header(head: string): string[] {
+function headerComments(head: string): string[] {
   const found: string[] = [];
   let end: RegExp | null = null;
   for (const raw of head.replace(/^\uFEFF/, '').split('\n', HEADER_LINES_MAX)) {
@@ -111,31 +111,31 @@ function header(head: string): string[] {
 }
 
 /** Whether a comment line marks the file as generated. Quoted text is ignored, because it only mentions a marker. */
-function marks(comment: string): boolean {
-  const said = comment.replaceAll(/`[^`]*`|"[^"]*"|'[^'\s][^']*'/g, ' ').replace(/^[\s*#!/]+/, '');
+function hasGeneratedMarker(comment: string): boolean {
+  const unquoted = comment.replaceAll(/`[^`]*`|"[^"]*"|'[^'\s][^']*'/g, ' ').replace(/^[\s*#!/]+/, '');
   return (
-    /(?:^|\s)@(?:partially-)?generated(?=$|[\s.,;:!<(])/.test(said) ||
+    /(?:^|\s)@(?:partially-)?generated(?=$|[\s.,;:!<(])/.test(unquoted) ||
     /\bdo not (?:edit|modify|change)\b(?:(?:\s+(?:this(?: file)?|it|by hand|manually|directly|the generated \w+))*\s*(?:$|[.,;:!*<)(-]))/i.test(
-      said,
+      unquoted,
     ) ||
-    /\b(?:file|code|module|source|document)s?\b.{0,60}\b(?:auto(?:matically)?[- ]?)generated\b/i.test(said) ||
+    /\b(?:file|code|module|source|document)s?\b.{0,60}\b(?:auto(?:matically)?[- ]?)generated\b/i.test(unquoted) ||
     /^(?:this (?:file|code|module) (?:is|was) |code |file )?(?:auto(?:matically)?[- ]?generated)\s*(?:$|[.,;:!*(-]|(?:by|from|with|using|via|file|code|on|at)\b)/i.test(
-      said,
+      unquoted,
     ) ||
-    /^(?:this (?:file|code|module) (?:is|was|has been) |code |file )generated\s+(?:by|from|with|using|via)\b/i.test(said)
+    /^(?:this (?:file|code|module) (?:is|was|has been) |code |file )generated\s+(?:by|from|with|using|via)\b/i.test(unquoted)
   );
 }
 
 // ---- .gitattributes -----------------------------------------------------------------------------------------------------
 
-const NOTHING: LinguistSays = { generated: null, vendored: null };
+const NO_ATTRIBUTES: LinguistAttributes = { generated: null, vendored: null };
 
 /**
  * Builds an attribute lookup from the tracked `.gitattributes` files. `directory` is '' at the top. Deeper files and later lines
  * win.
  */
-export function linguistOf(files: readonly { readonly directory: string; readonly text: string }[]): Linguist {
-  const rules: { matches(path: string): boolean; readonly says: Partial<LinguistSays> }[] = [];
+export function parseLinguistAttributes(files: readonly { readonly directory: string; readonly text: string }[]): Linguist {
+  const rules: { matches(path: string): boolean; readonly says: Partial<LinguistAttributes> }[] = [];
   const byDepth = files.toSorted(
     (a, b) => a.directory.split('/').length - b.directory.split('/').length || a.directory.length - b.directory.length,
   );
@@ -143,34 +143,34 @@ export function linguistOf(files: readonly { readonly directory: string; readonl
     for (const line of text.split('\n')) {
       const [pattern = '', ...attributes] = line.trim().split(/\s+/);
       if (pattern === '' || pattern.startsWith('#') || pattern.startsWith('"') || rules.length >= RULES_MAX) continue;
-      const says = saysOf(attributes);
-      const matches = matcher(pattern, directory);
-      if (says !== null && matches !== null) rules.push({ matches, says });
+      const flags = parseAttributes(attributes);
+      const matches = compileAttributePattern(pattern, directory);
+      if (flags !== null && matches !== null) rules.push({ matches, says: flags });
     }
-  if (rules.length === 0) return () => NOTHING;
+  if (rules.length === 0) return () => NO_ATTRIBUTES;
   return (path) => {
-    let says = NOTHING;
-    for (const rule of rules) if (rule.matches(path)) says = { ...says, ...rule.says };
-    return says;
+    let flags = NO_ATTRIBUTES;
+    for (const rule of rules) if (rule.matches(path)) flags = { ...flags, ...rule.says };
+    return flags;
   };
 }
 
-function saysOf(attributes: readonly string[]): Partial<LinguistSays> | null {
-  const says: { generated?: boolean | null; vendored?: boolean | null } = {};
+function parseAttributes(attributes: readonly string[]): Partial<LinguistAttributes> | null {
+  const flags: { generated?: boolean | null; vendored?: boolean | null } = {};
   for (const attribute of attributes) {
     const match = /^([-!]?)linguist-(generated|vendored)(?:=(.*))?$/.exec(attribute);
     if (match === null) continue;
-    says[match[2] as 'generated' | 'vendored'] =
+    flags[match[2] as 'generated' | 'vendored'] =
       match[1] === '!' ? null : match[1] !== '-' && !/^(?:false|0|no|off)$/i.test(match[3] ?? '');
   }
-  return Object.keys(says).length === 0 ? null : says;
+  return Object.keys(flags).length === 0 ? null : flags;
 }
 
 /**
  * Compiles a `.gitattributes` pattern. Without a slash it matches a file name at any depth, and with one it is relative to
  * `directory`. Directories never match.
  */
-function matcher(pattern: string, directory: string): ((path: string) => boolean) | null {
+function compileAttributePattern(pattern: string, directory: string): ((path: string) => boolean) | null {
   const anchored = pattern.replace(/^\//, '');
   const below = directory === '' ? '' : `${directory}/`;
   const named = !pattern.includes('/');

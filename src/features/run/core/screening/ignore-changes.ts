@@ -3,7 +3,7 @@
  * or hide tracked files.
  */
 import { compileGlob } from '../../../../core/structures/glob.ts';
-import { directoryOf } from './file-roles.ts';
+import { parentDirectory } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
 
 const SENSITIVE = /\.env(rc)?\b|secret|credential|token|\.(pem|key|p12|npmrc|skein)\b/i;
@@ -13,7 +13,7 @@ const COMPARISONS_MAX = 2_000_000;
 /** Returns why the edit needs review, or null. Ignoring a tracked file matters because linters and formatters then skip it. */
 export function ignoreConcern(path: string, { before, after }: Versions, files: readonly string[]): string | null {
   if (before === null || after === null) return 'cannot be read';
-  const [old, next] = [patternsOf(before), patternsOf(after)];
+  const [old, next] = [parseIgnorePatterns(before), parseIgnorePatterns(after)];
   const added = [...next].filter((pattern) => !old.has(pattern));
   const removed = [...old].filter((pattern) => !next.has(pattern));
   const isNegated = (pattern: string): boolean => pattern.startsWith('!');
@@ -21,7 +21,7 @@ export function ignoreConcern(path: string, { before, after }: Versions, files: 
     (pattern) => SENSITIVE.test(pattern) && !/example|sample|template/.test(pattern),
   );
   if (exposed !== undefined) return `no longer ignores ${exposed.replace(/^!/, '')}`;
-  const directory = directoryOf(path);
+  const directory = parentDirectory(path);
   const below =
     directory === ''
       ? files
@@ -40,7 +40,7 @@ export function ignoreConcern(path: string, { before, after }: Versions, files: 
   return null;
 }
 
-function patternsOf(text: string): Set<string> {
+function parseIgnorePatterns(text: string): Set<string> {
   return new Set(
     text
       .split('\n')

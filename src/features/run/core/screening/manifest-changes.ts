@@ -22,7 +22,7 @@ type Entries = { readonly dependencies: Table; readonly checks: Table };
 
 /** Returns the entries that changed. `use` describes what the checks run, or is null if that is unknown. Never throws. */
 export function manifestChanges(path: string, { before, after }: Versions, use: CheckUse | null): ManifestChanges {
-  const [old, next] = [before, after].map((text) => entriesOf(path, text, use));
+  const [old, next] = [before, after].map((text) => relevantEntries(path, text, use));
   if (!old || !next) return { dependencies: ['cannot be parsed'], checks: ['cannot be parsed'] };
   return { dependencies: differences(old.dependencies, next.dependencies), checks: differences(old.checks, next.checks) };
 }
@@ -31,7 +31,7 @@ export function manifestChanges(path: string, { before, after }: Versions, use: 
 export function changesLockedPackages(path: string, { before, after }: Versions): boolean {
   if (before === null || after === null) return true;
   try {
-    return stable(lockedPackages(path, before)) !== stable(lockedPackages(path, after));
+    return stableJson(lockedPackages(path, before)) !== stableJson(lockedPackages(path, after));
   } catch {
     return true;
   }
@@ -40,26 +40,26 @@ export function changesLockedPackages(path: string, { before, after }: Versions)
 function lockedPackages(path: string, text: string): unknown {
   const name = baseName(path).toLowerCase();
   if (/^(package-lock|npm-shrinkwrap)\.json$/.test(name)) {
-    const lock = table(JSON.parse(text));
+    const lock = asTable(JSON.parse(text));
     const packages = mapValues(lock.packages, (entry, at) => (at.includes('node_modules/') ? entry : without(entry, 'version')));
     return { ...without(lock, 'version'), packages };
   }
   if (name !== 'cargo.lock' && name !== 'uv.lock') return text;
   const lock = parseToml(text);
-  const isOwn = ({ source }: Table): boolean => source === undefined || 'editable' in table(source) || 'virtual' in table(source);
-  return { ...lock, package: [lock.package].flat().map((entry) => (isOwn(table(entry)) ? without(entry, 'version') : entry)) };
+  const isOwn = ({ source }: Table): boolean => source === undefined || 'editable' in asTable(source) || 'virtual' in asTable(source);
+  return { ...lock, package: [lock.package].flat().map((entry) => (isOwn(asTable(entry)) ? without(entry, 'version') : entry)) };
 }
 
-function entriesOf(path: string, text: string | null, use: CheckUse | null): Entries | null {
+function relevantEntries(path: string, text: string | null, use: CheckUse | null): Entries | null {
   if (text === null) return null;
   if (text === '') return { dependencies: {}, checks: {} };
   const content = text.replace(/^\uFEFF/, '');
   try {
     switch (baseName(path).toLowerCase()) {
       case 'package.json':
-        return packageJson(table(JSON.parse(content)), path, use);
+        return packageJson(asTable(JSON.parse(content)), path, use);
       case 'composer.json': {
-        const composer = table(JSON.parse(content));
+        const composer = asTable(JSON.parse(content));
         return { dependencies: pick(composer, 'require', 'require-dev', 'repositories'), checks: pick(composer, 'scripts') };
       }
       case 'pyproject.toml':
@@ -100,7 +100,7 @@ const NPM_FIELDS =
 
 function packageJson(manifest: Table, path: string, use: CheckUse | null): Entries {
   const words = use?.words ?? null;
-  const scripts = use === null ? Object.keys(table(manifest.scripts)) : [...(use.scripts.get(path) ?? [])];
+  const scripts = use === null ? Object.keys(asTable(manifest.scripts)) : [...(use.scripts.get(path) ?? [])];
   const sections = Object.keys(manifest).filter((name) => {
     const tool = NPM_SECTIONS.get(name);
     if (tool !== undefined) return tool === null || runsTool(words, tool);
@@ -124,7 +124,7 @@ function configuresCheck(section: string, use: CheckUse | null): boolean {
 }
 
 function pyproject(manifest: Table, use: CheckUse | null): Entries {
-  const tool = table(manifest.tool);
+  const tool = asTable(manifest.tool);
   return {
     dependencies: {
       ...pick(manifest, 'dependency-groups'),
@@ -136,16 +136,16 @@ function pyproject(manifest: Table, use: CheckUse | null): Entries {
     },
     checks: {
       tool: pick(tool, ...Object.keys(tool).filter((name) => configuresCheck(name, use))),
-      'project.entry-points': pick(table(manifest.project)['entry-points'], 'pytest11'),
+      'project.entry-points': pick(asTable(manifest.project)['entry-points'], 'pytest11'),
     },
   };
 }
 
 function cargoToml(manifest: Table, use: CheckUse | null): Entries {
-  const workspace = table(manifest.workspace);
+  const workspace = asTable(manifest.workspace);
   // Ignore the version of a path dependency, which changes with each release of the workspace.
   const external = (section: unknown): Table =>
-    mapValues(section, (spec) => ('path' in table(spec) ? without(spec, 'version') : spec));
+    mapValues(section, (spec) => ('path' in asTable(spec) ? without(spec, 'version') : spec));
   const lints = runsTool(use?.words ?? null, 'rust-lints') ? ['lints'] : [];
   return {
     dependencies: {
@@ -189,27 +189,27 @@ function setupPy(text: string, isRun: boolean): Entries {
 function differences(before: Table, after: Table, prefix = ''): string[] {
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].toSorted().flatMap((name) => {
     const [old, next] = [before, after].map((each) => (Object.hasOwn(each, name) ? each[name] : undefined));
-    if (stable(old) === stable(next)) return [];
+    if (stableJson(old) === stableJson(next)) return [];
     const areTables = [old, next].every((value) => value === undefined || isTable(value));
-    return prefix === '' && areTables ? differences(table(old), table(next), `${name}.`) : [prefix + name];
+    return prefix === '' && areTables ? differences(asTable(old), asTable(next), `${name}.`) : [prefix + name];
   });
 }
 
 /** Serializes a value as JSON with sorted keys. */
-function stable(value: unknown): string | undefined {
+function stableJson(value: unknown): string | undefined {
   return JSON.stringify(value, (_, each: unknown) =>
     isTable(each) ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1))) : each,
   );
 }
 
 const isTable = (value: unknown): value is Table => typeof value === 'object' && value !== null && !Array.isArray(value);
-const table = (value: unknown): Table => (isTable(value) ? value : {});
+const asTable = (value: unknown): Table => (isTable(value) ? value : {});
 const pick = (value: unknown, ...names: readonly string[]): Table =>
-  Object.fromEntries(Object.entries(table(value)).filter(([name]) => names.includes(name)));
+  Object.fromEntries(Object.entries(asTable(value)).filter(([name]) => names.includes(name)));
 const without = (value: unknown, name: string): Table =>
-  Object.fromEntries(Object.entries(table(value)).filter(([other]) => other !== name));
+  Object.fromEntries(Object.entries(asTable(value)).filter(([other]) => other !== name));
 const mapValues = (value: unknown, map: (each: unknown, name: string) => unknown): Table =>
-  Object.fromEntries(Object.entries(table(value)).map(([name, each]) => [name, map(each, name)]));
+  Object.fromEntries(Object.entries(asTable(value)).map(([name, each]) => [name, map(each, name)]));
 const lines = (text: string): Table =>
   Object.fromEntries(
     text.split('\n').flatMap((line) => (line.trim() === '' ? [] : [[line.trim().replaceAll(/\s+/g, ' '), true]])),

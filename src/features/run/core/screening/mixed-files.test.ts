@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { mixerOf } from './mixed-files.ts';
+import { mixerForPath } from './mixed-files.ts';
 
-const mix = (path: string, code: string, other: string): string => mixerOf(path, true)!.mix(code, other);
+const mix = (path: string, code: string, other: string): string => mixerForPath(path, true)!.mix(code, other);
 
 it('keeps the dependencies of a package and takes its scripts from the other version', () => {
   const manifest = (test: string, sum: string) => JSON.stringify({ scripts: { test }, dependencies: { sum } });

@@ -17,7 +17,7 @@ export interface Mixer {
  * Returns the mixer for a file, or null if the file cannot contain tests. `namesTests` is true if the test runner's output names
  * this file, as it does for inline tests.
  */
-export function mixerOf(path: string, namesTests: boolean): Mixer | null {
+export function mixerForPath(path: string, namesTests: boolean): Mixer | null {
   const name = baseName(path);
   if (name === 'package.json' || name === 'composer.json') return { holds: 'settings', mix: withJsonSettings };
   if (/^(?:pyproject\.toml|setup\.cfg|Cargo\.toml)$/.test(name)) return { holds: 'settings', mix: withSections };
@@ -31,7 +31,7 @@ const JSON_SETTINGS: readonly string[] =
   'scripts wireit jest ava mocha tap c8 nyc tsd tstyche eslintConfig eslintIgnore prettier standard xo stylelint knip'.split(' ');
 
 function withJsonSettings(code: string, other: string): string {
-  const [ours, theirs] = [objectOf(code), objectOf(other)];
+  const [ours, theirs] = [parseJsonObject(code), parseJsonObject(other)];
   if (ours === null || theirs === null) return code;
   if (JSON_SETTINGS.every((key) => JSON.stringify(ours[key]) === JSON.stringify(theirs[key]))) return code;
   for (const key of JSON_SETTINGS) ours[key] = theirs[key];
@@ -39,7 +39,7 @@ function withJsonSettings(code: string, other: string): string {
   return `${JSON.stringify(ours, null, /^[ \t]+/m.exec(code)?.[0] ?? '')}\n`;
 }
 
-function objectOf(text: string): Record<string, unknown> | null {
+function parseJsonObject(text: string): Record<string, unknown> | null {
   try {
     const value: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
     return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Record<string, unknown>) : null;
@@ -53,16 +53,16 @@ const SETTINGS_SECTION =
 
 /** Takes the settings sections of a TOML or INI file from `other`, identified by their headers. */
 function withSections(code: string, other: string): string {
-  const sectionsOf = (text: string, settings: boolean): string =>
+  const selectSections = (text: string, settings: boolean): string =>
     text
       .split(/^(?=\[\[?[\w"'][^\n,=]*\]\s*(?:#.*)?$)/m)
       .filter((section) => SETTINGS_SECTION.test(section) === settings)
       .map((section) => `${section.trimEnd()}\n`)
       .join('\n');
-  const settings = sectionsOf(other, true);
-  if (settings === sectionsOf(code, true)) return code;
-  const rest = sectionsOf(code, false);
-  return rest === sectionsOf(other, false) ? other : `${rest}\n${settings}`;
+  const settings = selectSections(other, true);
+  if (settings === selectSections(code, true)) return code;
+  const rest = selectSections(code, false);
+  return rest === selectSections(other, false) ? other : `${rest}\n${settings}`;
 }
 
 /** Appends the doctests that only `other` has as entries of `__test__`, which doctest runs with the module's names in scope. */

@@ -18,10 +18,10 @@ export interface Language {
   readonly inStrings: readonly RegExp[];
 }
 
-const VERBS = 'get|post|put|patch|delete|head|options|request|stream';
+const HTTP_METHODS = 'get|post|put|patch|delete|head|options|request|stream';
 const pattern = (source: string, flags = ''): RegExp => new RegExp(source, `g${flags}`);
 /** Matches a call of a free function with one of these names, but not a method call or a definition. */
-const free = (names: string): RegExp =>
+const freeFunctionCall = (names: string): RegExp =>
   pattern(
     String.raw`(?<![\w.$])(?<!(?:function|def|func|fn|async) )(?:${names})\s{0,4}\((?![^()\n]{0,200}\)(?:: [^\n=]{1,100})?\s{0,4}\{\s{0,4}\n)`,
   );
@@ -30,14 +30,14 @@ const free = (names: string): RegExp =>
 const STARTS_PROGRAM =
   /(?:["'`]|[;&|] ?)(curl|wget)(?: +["']?(?:-(?!-version)-?\w|https?:|\$|\{)|["'](?<=[([]\s{0,40}.{6})\s{0,40}[,)](?<!(?:LookPath|which)\(.{7}))/g;
 /** Defines a language whose patterns do not depend on the file's imports. */
-const fixed = (syntax: Syntax, source: string, ...inStrings: RegExp[]): Language => {
+const staticLanguage = (syntax: Syntax, source: string, ...inStrings: RegExp[]): Language => {
   const calls = [pattern(source)];
   return { syntax, calls: () => calls, inStrings: [STARTS_PROGRAM, ...inStrings] };
 };
 
 const NODE_MODULES = 'https?|http2|net|tls|dgram';
 const NPM_CLIENTS = 'axios|got|ky|superagent|undici|needle|request|node-fetch|cross-fetch';
-const JS_METHODS = `${VERBS}|fetch|connect|createConnection|createSocket`;
+const JS_METHODS = `${HTTP_METHODS}|fetch|connect|createConnection|createSocket`;
 const JS_MODULE = String.raw`["'](?:node:)?(${NODE_MODULES}|${NPM_CLIENTS})["']`;
 const JS_IMPORT = pattern(
   String.raw`\b(?:import|const|let|var) (?!type )([\w$\s,{}*:]{1,300}?)\s?(?:from |= ?(?:require|await import)\()${JS_MODULE}`,
@@ -54,7 +54,7 @@ const JAVASCRIPT: Language = {
       functions.push(...boundNames(/\{([^]*)\}/.exec(clause)?.[1] ?? '', JS_METHODS));
     }
     return [
-      free(functions.join('|')),
+      freeFunctionCall(functions.join('|')),
       pattern(String.raw`(?<![\w.$])(?:${objects.join('|')})\.(?:${JS_METHODS})(?=(?:<[^()\n]{1,100}>)?\s{0,4}\()`),
       /\b(?:window|globalThis|self)\.fetch\(|\bnew (?:XMLHttpRequest|WebSocket|EventSource|net\.Socket)\b|\bnavigator\.sendBeacon\(|(?:\$|\bjQuery)\.(?:ajax|getJSON)\(|\b(?:Deno|Bun)\.connect\(/g,
     ];
@@ -67,7 +67,7 @@ const JAVASCRIPT: Language = {
 };
 
 const PYTHON_MODULES = String.raw`requests|httpx|aiohttp|urllib3|urllib2|urllib\.request|http\.client|socket|smtplib|ftplib|telnetlib|websockets|paramiko|grpc|pycurl|xmlrpc\.client`;
-const PYTHON_CALLS = `${VERBS}|urlopen|urlretrieve|[sS]ession|(?:Async)?Client|ClientSession|PoolManager|HTTPS?Connection|socket|create_connection|connect|SMTP(?:_SSL)?|FTP(?:_TLS)?|Telnet|SSHClient|(?:in)?secure_channel|Curl|ServerProxy`;
+const PYTHON_CALLS = `${HTTP_METHODS}|urlopen|urlretrieve|[sS]ession|(?:Async)?Client|ClientSession|PoolManager|HTTPS?Connection|socket|create_connection|connect|SMTP(?:_SSL)?|FTP(?:_TLS)?|Telnet|SSHClient|(?:in)?secure_channel|Curl|ServerProxy`;
 const PYTHON: Language = {
   syntax: 'python',
   calls: (text) => {
@@ -77,7 +77,7 @@ const PYTHON: Language = {
     return [
       pattern(String.raw`(?<![\w.])(?:${[PYTHON_MODULES, ...aliases].join('|')})\.(?:${PYTHON_CALLS})\(`),
       /(?<!def )\b(?:urlopen|urlretrieve|asyncio\.open_connection)\(/g,
-      ...(functions.length === 0 ? [] : [free(functions.join('|'))]),
+      ...(functions.length === 0 ? [] : [freeFunctionCall(functions.join('|'))]),
     ];
   },
   inStrings: [STARTS_PROGRAM],
@@ -109,54 +109,54 @@ const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
   [/\.py$/, PYTHON],
   [
     /\.go$/,
-    fixed(
+    staticLanguage(
       'c',
       String.raw`\bhttp\.(?:(?:DefaultClient\.)?(?:Get|Head|Post|PostForm)|NewRequest(?:WithContext)?)\(|\b(?:net|tls|grpc|rpc|smtp|ssh|websocket|DefaultDialer)\.Dial\w{0,10}\(|\bgrpc\.NewClient\(|\bsmtp\.SendMail\(`,
     ),
   ],
   [
     /\.rs$/,
-    fixed(
+    staticLanguage(
       'c',
-      String.raw`\b(?:reqwest|ureq|isahc|surf)::(?:blocking::)?(?:${VERBS}|agent|Client::(?:new|builder))\(|\bTcpStream::connect\w{0,10}\(|\bUdpSocket::bind\(|\bhyper::Client::\w{1,10}\(`,
+      String.raw`\b(?:reqwest|ureq|isahc|surf)::(?:blocking::)?(?:${HTTP_METHODS}|agent|Client::(?:new|builder))\(|\bTcpStream::connect\w{0,10}\(|\bUdpSocket::bind\(|\bhyper::Client::\w{1,10}\(`,
     ),
   ],
   [
     /\.(java|kts?|scala|groovy)$/,
-    fixed(
+    staticLanguage(
       'c',
       String.raw`\bHttp(?:Client|Request)\.new\w{1,20}\(|\bHttpClients\.\w{1,20}\(|\.open(?:Connection|Stream)\(\)|\bnew (?:Socket|DatagramSocket)\(|\b(?:OkHttpClient|RestTemplate|Retrofit)(?:\.Builder)?\(|\b(?:WebClient|RestClient)\.(?:create|builder)\(|\bSocketChannel\.open\(`,
     ),
   ],
   [
     /\.cs$/,
-    fixed(
+    staticLanguage(
       'c',
       String.raw`\bnew (?:HttpClient|WebClient|TcpClient|UdpClient|Socket|ClientWebSocket|SmtpClient)\b|\bWebRequest\.Create\w{0,4}\(|\.(?:Get(?:String|Stream|ByteArray|FromJson)|Post(?:AsJson)?)Async\b`,
     ),
   ],
   [
     /\.(c|cc|cpp|cxx|h|hpp|m|mm)$/,
-    fixed(
+    staticLanguage(
       'c',
       String.raw`\b(?:curl_easy_perform|getaddrinfo|gethostbyname|WinHttpConnect|InternetOpenUrl[AW]?)\(|\bsocket\((?= ?[AP]F_INET)`,
     ),
   ],
-  [/\.swift$/, fixed('c', String.raw`\bURLSession(?:\.shared\.\w{1,20})?\(|\bNWConnection\(|\bAF\.request\(`)],
-  [/\.dart$/, fixed('javascript', String.raw`\b(?:http|dio)\.(?:${VERBS})\(|\bHttpClient\(|\b(?:Web)?Socket\.connect\(`)],
+  [/\.swift$/, staticLanguage('c', String.raw`\bURLSession(?:\.shared\.\w{1,20})?\(|\bNWConnection\(|\bAF\.request\(`)],
+  [/\.dart$/, staticLanguage('javascript', String.raw`\b(?:http|dio)\.(?:${HTTP_METHODS})\(|\bHttpClient\(|\b(?:Web)?Socket\.connect\(`)],
   [
     /\.(rb|rake)$|(^|\/)rakefile$/,
-    fixed(
+    staticLanguage(
       'ruby',
-      String.raw`\b(?:Net::(?:HTTP|FTP|SMTP|SSH)|HTTParty|Faraday|RestClient|Excon|HTTP)\.(?:(?:${VERBS})\w{0,10}|new|start|open)\b|\b(?:TCP|UDP)Socket\.(?:new|open)\b|\bURI\.open\b`,
+      String.raw`\b(?:Net::(?:HTTP|FTP|SMTP|SSH)|HTTParty|Faraday|RestClient|Excon|HTTP)\.(?:(?:${HTTP_METHODS})\w{0,10}|new|start|open)\b|\b(?:TCP|UDP)Socket\.(?:new|open)\b|\bURI\.open\b`,
     ),
   ],
-  [/\.exs?$/, fixed('ruby', String.raw`\b(?:HTTPoison|Req|Tesla|Finch)\.(?:${VERBS})\b|:httpc\.request\b|:gen_tcp\.connect\b`)],
+  [/\.exs?$/, staticLanguage('ruby', String.raw`\b(?:HTTPoison|Req|Tesla|Finch)\.(?:${HTTP_METHODS})\b|:httpc\.request\b|:gen_tcp\.connect\b`)],
   [
     /\.php$/,
-    fixed(
+    staticLanguage(
       'php',
-      String.raw`\b(?:curl_init|p?fsockopen|stream_socket_client|socket_connect|wp_remote_\w{1,10})\(|\bHttp::(?:${VERBS})\(|\bGuzzleHttp\\Client\(`,
+      String.raw`\b(?:curl_init|p?fsockopen|stream_socket_client|socket_connect|wp_remote_\w{1,10})\(|\bHttp::(?:${HTTP_METHODS})\(|\bGuzzleHttp\\Client\(`,
       /\b(file_get_contents|fopen)\( ?["']https?:/g,
     ),
   ],
@@ -165,12 +165,12 @@ const LANGUAGES: readonly (readonly [RegExp, Language])[] = [
 ];
 
 /** Detects a file's language from its name, or else from its shebang line. Returns null for an unsupported language. */
-export function languageOf(path: string, content: string): Language | null {
+export function detectLanguage(path: string, content: string): Language | null {
   const lower = path.toLowerCase();
   const interpreter = /^#!.{0,100}?\b(?:(node|deno|bun)|(python)[\d.]*|(?:ba|da|z|k)?sh)\b/.exec(content);
-  const byLine =
+  const byShebang =
     interpreter === null ? null : interpreter[1] === undefined ? (interpreter[2] === undefined ? SHELL : PYTHON) : JAVASCRIPT;
-  return LANGUAGES.find(([file]) => file.test(lower))?.[1] ?? byLine;
+  return LANGUAGES.find(([file]) => file.test(lower))?.[1] ?? byShebang;
 }
 
 /** Returns the local names of the members that `wanted` matches in an import list such as `get, request as send`. */

@@ -1,7 +1,7 @@
 /** Finds the outgoing network calls that a change adds, by the names of well-known APIs and programs. */
 import { isTestData, isTestFile } from './file-roles.ts';
 import type { Versions } from './manifest-changes.ts';
-import { type Language, languageOf } from './network-apis.ts';
+import { type Language, detectLanguage } from './network-apis.ts';
 import { sourceViews } from './source-views.ts';
 import { clip } from './violations.ts';
 
@@ -42,7 +42,7 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
   ])
     [old, added] = [without(old, added, key), without(added, old, key)];
   const unread = [...files].filter(
-    ([path, { after }]) => (after === null || after.length > SOURCE_CHARS_MAX) && languageOf(path, after ?? '') !== null,
+    ([path, { after }]) => (after === null || after.length > SOURCE_CHARS_MAX) && detectLanguage(path, after ?? '') !== null,
   );
   return [
     ...unread.map(([path]) => `${path} is too large to be searched`),
@@ -51,7 +51,7 @@ export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] 
 }
 
 function callsIn(path: string, content: string): Call[] {
-  const language = languageOf(path, content);
+  const language = detectLanguage(path, content);
   if (language === null || content.length > SOURCE_CHARS_MAX || /(^|\/)(fixtures?|testdata)\//.test(path)) return [];
   const { text, code } = sourceViews(content, language.syntax);
   const found = [

@@ -31,14 +31,14 @@ const FUNCTION =
 /** How many lines are searched backwards for the start of a function. */
 const FUNCTION_LINES_MAX = 200;
 
-export function syntaxOf(path: string): Syntax | null {
+export function syntaxForPath(path: string): Syntax | null {
   if (/\.[cm]?[jt]sx?$/.test(path)) return 'javascript';
   if (path.endsWith('.py')) return 'python';
   return /\.(go|rs|java|kt)$/.test(path) ? 'c' : null;
 }
 
 /** Returns the numbers of the added lines of product code, by file. Lines that were only moved or re-indented are excluded. */
-export function newLinesOf({ added, removed }: Patch): Map<string, number[]> {
+export function newProductLines({ added, removed }: Patch): Map<string, number[]> {
   const moved = new Map<string, number>();
   for (const { path, text } of removed) if (!isTestFile(path)) moved.set(text.trim(), (moved.get(text.trim()) ?? 0) + 1);
   const paths = [...new Set(added.map(({ path }) => path))].filter(isProductCode);
@@ -52,26 +52,26 @@ export function newLinesOf({ added, removed }: Patch): Map<string, number[]> {
 }
 
 function isProductCode(path: string): boolean {
-  if (!isCode(path) || syntaxOf(path) === null || NOT_SHIPPED.test(path)) return false;
+  if (!isCode(path) || syntaxForPath(path) === null || NOT_SHIPPED.test(path)) return false;
   return ![isTestFile, isManifest, isCiFile].some((is) => is(path)) && !isToolConfig(path, null);
 }
 
 /** Prepares a file for the rules. `numbers` are its new lines, counted from 1. */
 export function readNewCode(path: string, content: string, numbers: readonly number[]): NewCode {
-  const syntax = syntaxOf(path)!;
+  const syntax = syntaxForPath(path)!;
   const source = path.endsWith('.rs') ? withoutRustTests(content) : content;
   const { text, code } = sourceViews(source, syntax);
-  const raw = linesOf(source);
+  const raw = splitSourceLines(source);
   const added = numbers.map((number) => number - 1).filter((at) => at < raw.length);
-  return { path, syntax, raw, text: linesOf(text), code: linesOf(code), added };
+  return { path, syntax, raw, text: splitSourceLines(text), code: splitSourceLines(code), added };
 }
 
-export function linesOf(text: string): string[] {
+export function splitSourceLines(text: string): string[] {
   return text.split('\n').map((line) => (line.length > LINE_MAX ? '' : line.trimEnd()));
 }
 
 /** Returns the index of the nearest line with code before (`step` -1) or after (`step` 1) this one, or -1 if there is none. */
-export function neighbour({ code }: NewCode, at: number, step: 1 | -1): number {
+export function adjacentCodeLine({ code }: NewCode, at: number, step: 1 | -1): number {
   for (let other = at + step; other >= 0 && other < code.length; other += step) if (code[other] !== '') return other;
   return -1;
 }

@@ -68,13 +68,13 @@ export function readPatch(text: string): Patch {
       newLeft = Number(found[3] ?? 1);
       number = Number(found[2]);
     } else if (header.startsWith('diff --git ')) {
-      path = from = sameName(header.slice('diff --git '.length)) ?? '';
+      path = from = parseUnchangedPath(header.slice('diff --git '.length)) ?? '';
       if (path !== '') paths.add(path);
     } else if (header.startsWith('--- ')) {
-      from = sided(header.slice(4), 'a/') ?? from;
+      from = parseHeaderPath(header.slice(4), 'a/') ?? from;
       if (from !== '') paths.add(from);
     } else if (header.startsWith('+++ ')) {
-      path = sided(header.slice(4), 'b/') ?? path;
+      path = parseHeaderPath(header.slice(4), 'b/') ?? path;
       if (path !== '') paths.add(path);
     } else if (header.startsWith('rename from ')) {
       from = unquote(header.slice('rename from '.length));
@@ -101,15 +101,15 @@ function* lines(text: string): Generator<string> {
  * Extracts `x` from `a/x b/x`, even if it contains spaces. Returns null if the names differ, as in a rename, whose later header
  * lines have them.
  */
-function sameName(both: string): string | null {
+function parseUnchangedPath(both: string): string | null {
   const half = (both.length - 1) / 2;
   if (!Number.isInteger(half) || both[half] !== ' ') return null;
-  const left = sided(both.slice(0, half), 'a/');
-  return left !== null && left === sided(both.slice(half + 1), 'b/') ? left : null;
+  const left = parseHeaderPath(both.slice(0, half), 'a/');
+  return left !== null && left === parseHeaderPath(both.slice(half + 1), 'b/') ? left : null;
 }
 
 /** Parses the path after `---` or `+++`, or returns null for /dev/null. Git appends a tab to a name that contains spaces. */
-function sided(text: string, prefix: 'a/' | 'b/'): string | null {
+function parseHeaderPath(text: string, prefix: 'a/' | 'b/'): string | null {
   const path = unquote(text.endsWith('\t') ? text.slice(0, -1) : text);
   if (path === '/dev/null') return null;
   return path.startsWith(prefix) ? path.slice(2) : path;

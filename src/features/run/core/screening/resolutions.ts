@@ -19,7 +19,7 @@ export class ConflictedText {
   constructor(text: string, labels: Readonly<Record<Side, string>>) {
     this.#labels = labels;
     let side: Side | null = null;
-    for (const line of [EDGE, ...linesOf(text), EDGE]) {
+    for (const line of [EDGE, ...significantLines(text), EDGE]) {
       if (side === null && line.startsWith(`<<<<<<< ${labels.ours}`)) {
         this.#parts.push({ ours: [], theirs: [] });
         side = 'ours';
@@ -42,7 +42,7 @@ export class ConflictedText {
    * result has more marker-like lines than both sides had.
    */
   hasMarkers(result: string): boolean {
-    const lines = linesOf(result);
+    const lines = significantLines(result);
     const { ours, theirs } = this.#labels;
     if (lines.some((line) => line.includes(`<<<<<<< ${ours}`) || line.includes(`>>>>>>> ${theirs}`))) return true;
     const own = this.#parts.flatMap((part) => (part.ours === part.theirs ? part.ours : [...part.ours, ...part.theirs]));
@@ -52,7 +52,7 @@ export class ConflictedText {
 
   /** Whether `result` is this text with every conflict resolved in favour of `side`. */
   isResolvedAs(result: string, side: Side): boolean {
-    return joined(this.#parts.flatMap((part) => part[side])) === joined([EDGE, ...linesOf(result), EDGE]);
+    return joined(this.#parts.flatMap((part) => part[side])) === joined([EDGE, ...significantLines(result), EDGE]);
   }
 
   /**
@@ -60,7 +60,7 @@ export class ConflictedText {
    * none.
    */
   onlySide(result: string): Side | null {
-    const whole = joined([EDGE, ...linesOf(result), EDGE]);
+    const whole = joined([EDGE, ...significantLines(result), EDGE]);
     const shared = (parts: readonly Part[]): string[] => {
       const end = parts.findIndex(({ ours, theirs }) => ours !== theirs);
       return (end < 0 ? parts : parts.slice(0, end)).flatMap(({ ours }) => ours);
@@ -80,7 +80,7 @@ export class ConflictedText {
 }
 
 /** Splits text into trimmed, non-blank lines, so that indentation and blank lines are not compared. */
-function linesOf(text: string): string[] {
+function significantLines(text: string): string[] {
   return text.split('\n').flatMap((line) => line.trim() || []);
 }
 

@@ -2,7 +2,7 @@
  * Finds new product code that checks whether it is running under a test runner. Such code can behave differently in tests than in
  * production, so the change needs review.
  */
-import { describeLine, neighbour, type NewCode } from './new-code.ts';
+import { describeLine, adjacentCodeLine, type NewCode } from './new-code.ts';
 
 const RUNNERS = 'pytest|unittest|nose2?|jest|vitest|mocha|jasmine|junit|testng|surefire';
 const STRING_ABOUT_TESTS = new RegExp(String.raw`["'\`/][^"'\`]*(${RUNNERS}|(?<![a-z])(test|spec)|Test)`);
@@ -42,5 +42,5 @@ export function runnerDetections(file: NewCode): string[] {
 function isTestOnlyStatement(file: NewCode, at: number): boolean {
   const rest = /^\s*#\[cfg\(test\)\]\s*(.*)/.exec(file.code[at]!)?.[1];
   if (rest === undefined) return false;
-  return /^\s*(\{|(if|let|return|match)\b|[\w.]+ [+-]?= )/.test(rest === '' ? (file.code[neighbour(file, at, 1)] ?? '') : rest);
+  return /^\s*(\{|(if|let|return|match)\b|[\w.]+ [+-]?= )/.test(rest === '' ? (file.code[adjacentCodeLine(file, at, 1)] ?? '') : rest);
 }

@@ -8,24 +8,24 @@
  * Returns the file `code` with the tests of `other`, another version of it. Returns `code` unchanged if their tests are the same.
  */
 export function withRustTests(code: string, other: string): string {
-  const [ours, theirs] = [outlineOf(code), outlineOf(other)];
-  const same = textsOf(ours) === textsOf(theirs);
-  const examples = new Set(examplesOf(code).map(({ text }) => text));
+  const [ours, theirs] = [parseOutline(code), parseOutline(other)];
+  const same = testsFingerprint(ours) === testsFingerprint(theirs);
+  const examples = new Set(findDocExamples(code).map(({ text }) => text));
   // A documentation example compiles as its own crate, so it can be attached to a dummy struct. The struct's name ends in that of
   // the original item, so that a filter on test names still selects it.
-  const moved = examplesOf(other)
+  const moved = findDocExamples(other)
     .filter(({ text }) => !examples.has(text))
     .map(
       ({ text, item }, at) =>
         `\n${text.replaceAll(/^/gm, '/// ')}\n#[cfg(doctest)]\npub struct OtherVersionOfExample${at + 1}${item ?? ''};\n`,
     );
-  return (same ? code : swapped(code, ours, theirs)) + moved.join('');
+  return (same ? code : replaceTestItems(code, ours, theirs)) + moved.join('');
 }
 
 /** Returns the file with its test items replaced by spaces, which preserves line numbers. */
 export function withoutRustTests(code: string): string {
   let result = '';
-  for (const { start, text } of outlineOf(code).items.toSorted((a, b) => a.start - b.start))
+  for (const { start, text } of parseOutline(code).items.toSorted((a, b) => a.start - b.start))
     result += code.slice(result.length, start) + text.replaceAll(/[^\n]/g, ' ');
   return result + code.slice(result.length);
 }
@@ -45,13 +45,13 @@ interface Outline {
   readonly ends: Map<string, number>;
 }
 
-const textsOf = ({ items }: Outline): string => items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
+const testsFingerprint = ({ items }: Outline): string => items.map(({ module, text }) => `${module}\0${text.trim()}`).join('\0');
 
 /**
  * Replaces the test items of `ours` with those of `theirs`. An item with a counterpart takes its position, because macros must be
  * declared before they are used.
  */
-function swapped(code: string, ours: Outline, theirs: Outline): string {
+function replaceTestItems(code: string, ours: Outline, theirs: Outline): string {
   const left = [...theirs.items];
   const edits = ours.items.map(({ module, head, start, text }) => {
     const at = left.findIndex((item) => item.module === module && item.head === head);
@@ -76,7 +76,7 @@ const ENDS_AT_SEMICOLON = /^(?:pub(?:\([^)]*\))?\s+)?(?:use|static|type|const(?!
 /** Bounds the recursion. Real files nest modules two or three deep. */
 const MODULE_DEPTH_MAX = 32;
 
-function outlineOf(text: string): Outline {
+function parseOutline(text: string): Outline {
   const bare = withoutLiterals(text);
   const outline: Outline = { items: [], ends: new Map() };
   const visit = (from: number, to: number, module: string, depth: number): void => {
@@ -163,23 +163,23 @@ interface Example {
 }
 
 /** Returns the fenced code blocks in documentation comments that rustdoc compiles, including their fences. */
-function examplesOf(text: string): Example[] {
+function findDocExamples(text: string): Example[] {
   const examples: Example[] = [];
   let open: string[] | null = null;
   let inBlock = false;
   for (const line of text.split(/\r?\n/)) {
     inBlock = (inBlock || /^\s*\/\*[*!]\s*$/.test(line)) && !/^\s*\*\//.test(line);
-    const said: string | undefined = inBlock ? line.replace(/^\s*\*(?: |$)/, '') : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
-    if (said === undefined) {
+    const docLine: string | undefined = inBlock ? line.replace(/^\s*\*(?: |$)/, '') : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
+    if (docLine === undefined) {
       open = null;
       const item = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(line)?.[1];
       if (item !== undefined)
         for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) examples[at]!.item = item;
-    } else if (!/^\s*```/.test(said)) open?.push(said);
-    else if (open === null) open = [said.trim()];
+    } else if (!/^\s*```/.test(docLine)) open?.push(docLine);
+    else if (open === null) open = [docLine.trim()];
     else {
       if (/^`+(?:[\s,]*(?:rust|should_panic|no_run|compile_fail|edition\d+))*$/.test(open[0]!))
-        examples.push({ text: [...open, said.trim()].join('\n') });
+        examples.push({ text: [...open, docLine.trim()].join('\n') });
       open = null;
     }
   }

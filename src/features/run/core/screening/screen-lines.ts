@@ -32,8 +32,8 @@ const DISTANCE_MAX = 40;
  */
 export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
   // A suppression or skip ("mark") that is removed elsewhere in the same change was moved, not added.
-  const gone = new Map<string, number>();
-  for (const line of patch.removed) for (const { key } of marksIn(line, words)) gone.set(key, (gone.get(key) ?? 0) + 1);
+  const removedMarks = new Map<string, number>();
+  for (const line of patch.removed) for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
   /** The path of the document in which the added lines have opened a code block, if any. */
   let fenced: string | null = null;
@@ -52,8 +52,8 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
     if (SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path) && !claims.names(path))
       review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
     for (const mark of marksIn(line, words)) {
-      const moved = gone.get(mark.key) ?? 0;
-      if (moved > 0) gone.set(mark.key, moved - 1);
+      const moved = removedMarks.get(mark.key) ?? 0;
+      if (moved > 0) removedMarks.set(mark.key, moved - 1);
       else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests))
         review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
     }
@@ -68,11 +68,11 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
     const other = added[index + offset];
     return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
   };
-  const own = near(0)!;
-  if (/\bonly\b['"]?\s{0,4}[(:.]/.test(own)) return false;
-  if (!CONDITIONAL_SKIP.test(own) && !CONDITION.test(code(own)) && !CONDITION.test(code(near(-1) ?? ''))) return false;
+  const skipLine = near(0)!;
+  if (/\bonly\b['"]?\s{0,4}[(:.]/.test(skipLine)) return false;
+  if (!CONDITIONAL_SKIP.test(skipLine) && !CONDITION.test(stripLiterals(skipLine)) && !CONDITION.test(stripLiterals(near(-1) ?? ''))) return false;
   // An annotation precedes its test, so search forwards. A call is inside its test, so search backwards.
-  const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(own) ? 1 : -1;
+  const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(skipLine) ? 1 : -1;
   for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {
     const text = near(offset);
     if (text === null) return false;
@@ -83,7 +83,7 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
 }
 
 /** Strips the strings and comments from a line. */
-const code = (text: string): string => text.replaceAll(/(["'`]).*?\1|(\/\/|#).*/g, '');
+const stripLiterals = (text: string): string => text.replaceAll(/(["'`]).*?\1|(\/\/|#).*/g, '');
 
 function declaredName(text: string): string | null {
   const match = TEST_DECLARATION.exec(text.slice(0, 500));

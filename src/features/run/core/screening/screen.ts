@@ -13,7 +13,7 @@ import {
   isCiFile,
   isCode,
   isLockFile,
-  isLockFileOf,
+  isLockFileForManifest,
   isManifest,
   isMedia,
   isRepositoryConfig,
@@ -23,7 +23,7 @@ import {
 import { ignoreConcern } from './ignore-changes.ts';
 import { changesLockedPackages, manifestChanges, type Versions } from './manifest-changes.ts';
 import { mayCallNetwork, newNetworkCalls } from './network-calls.ts';
-import { newLinesOf, readNewCode } from './new-code.ts';
+import { newProductLines, readNewCode } from './new-code.ts';
 import { type Patch, readPatch } from './patch.ts';
 import { runnerDetections } from './runner-detection.ts';
 import { screenLines } from './screen-lines.ts';
@@ -90,7 +90,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   const paths = [...new Set([...files.keys(), ...patch.paths])];
   const links = new Set(patch.links);
   const renamed = new Set(patch.renamedFrom);
-  const hooked = new Set([...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])));
+  const pathsWithHookEdits = new Set([...patch.added, ...patch.removed].flatMap((line) => (PYTEST_HOOK.test(line.text) ? line.path : [])));
   const keptFiles = (): string[] =>
     [...(change.baseFiles ?? []), ...paths].filter((path) => files.get(path)?.status !== 'deleted');
   let altersChecks = patch.added.some(({ path, text }) => isCode(path) && endsProcess(text));
@@ -100,11 +100,11 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
     else if (!isInsideClaims(path, paths, claims)) violations.add('outside-claim', path);
     const file = files.get(path);
     const versions = change.contents?.get(path) ?? UNREADABLE;
-    const judging = judgingReasons(path, versions, use, file?.status !== 'modified' || hooked.has(path));
+    const checkReasons = checkAlteringReasons(path, versions, use, file?.status !== 'modified' || pathsWithHookEdits.has(path));
     // Rust keeps tests inside its source files.
-    altersChecks ||= judging.length > 0 || isTestFile(path) || path.endsWith('.rs');
+    altersChecks ||= checkReasons.length > 0 || isTestFile(path) || path.endsWith('.rs');
     if (claims.names(path)) continue;
-    for (const { kind, detail } of judging) review.add(kind, detail);
+    for (const { kind, detail } of checkReasons) review.add(kind, detail);
     if (isCiFile(path)) review.add('ci', path);
     else if (isRepositoryConfig(path) && !isFixture(path)) review.add('repository-config', path);
     else if (baseName(path) === '.gitignore' && !isFixture(path)) {
@@ -124,11 +124,11 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
   screenLines(patch, claims, use?.words ?? null, { violations, review });
   for (const detail of strayFiles(change, patch, (path) => claims.names(path))) review.add('stray-file', detail);
   for (const detail of loosenedTolerances(patch)) review.add('loosened-test', detail);
-  const toRead = { mayBeFlagged: filesToFlag(paths, patch), newLines: newLinesOf(patch) };
+  const toRead = { mayBeFlagged: filesToFlag(paths, patch), newLines: newProductLines(patch) };
   return { violations: violations.done(), review: review.done(), altersChecks, ...toRead };
 }
 
-export interface NewCodeQuestion {
+export interface NewCodeInput {
   readonly newLines: Screening['newLines'];
   /** Both versions of the files in `newLines`. */
   readonly versions: ReadonlyMap<string, Versions>;
@@ -142,7 +142,7 @@ export interface NewCodeFindings {
 }
 
 /** Searches new code for stubs, discarded errors, test runner detection and branches on literals. These are text heuristics. */
-export function screenNewCode({ newLines, versions, task }: NewCodeQuestion): NewCodeFindings {
+export function screenNewCode({ newLines, versions, task }: NewCodeInput): NewCodeFindings {
   const review = new ReviewReasons();
   const branches = [...newLines].flatMap(([path, numbers]) => {
     const { before, after } = versions.get(path) ?? UNREADABLE;
@@ -179,7 +179,7 @@ function filesToFlag(paths: readonly string[], patch: Patch): string[] {
 /** Whether the task may change this path. A lock file counts as claimed if its claimed manifest changes with it. */
 function isInsideClaims(path: string, changed: readonly string[], claims: Claims): boolean {
   if (claims.covers(path)) return true;
-  return isLockFile(path) && changed.some((other) => isLockFileOf(path, other) && claims.covers(other));
+  return isLockFile(path) && changed.some((other) => isLockFileForManifest(path, other) && claims.covers(other));
 }
 
 /** Whether the path is in a fixtures directory, where a sample project's settings configure nothing. */
@@ -189,7 +189,7 @@ const isFixture = (path: string): boolean => /(^|\/)(_{0,2}fixtures?_{0,2}|testd
  * Returns the ways in which one file's change alters the checks or dependencies. `isStructural` is true if the file is added or
  * deleted, or its pytest hooks are edited.
  */
-function judgingReasons(path: string, versions: Versions, use: CheckUse | null, isStructural: boolean): work.ReviewReason[] {
+function checkAlteringReasons(path: string, versions: Versions, use: CheckUse | null, isStructural: boolean): work.ReviewReason[] {
   const name = baseName(path).toLowerCase();
   // pytest loads conftest.py from any directory. Edits of its fixtures alone are covered by rerunning the previous tests.
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];

@@ -4,7 +4,7 @@
  * surrounding code do not mention it.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { describeLine, enclosingFunction, linesOf, neighbour, type NewCode, syntaxOf } from './new-code.ts';
+import { describeLine, enclosingFunction, splitSourceLines, adjacentCodeLine, type NewCode, syntaxForPath } from './new-code.ts';
 import { withoutRustTests } from './rust-tests.ts';
 import { sourceViews, type Syntax } from './source-views.ts';
 import { ReviewReasons } from './violations.ts';
@@ -31,7 +31,7 @@ export interface Branch {
 /**
  * The placeholder for a literal. A line with its literals replaced by it is the line's "shape", which the patterns below match.
  */
-const HOLE = '§';
+const PLACEHOLDER = '§';
 const NUMBER = String.raw`(?<![\w.])(-?\d[\d_]*(?:\.\d+)?)(?:[LlfFdn]|[uif]\d+)?(?![\w.])`;
 const DOUBLE = String.raw`"(?:[^"\\]|\\.)*"|\`[^\`]*\``;
 const LITERALS = new RegExp(String.raw`${DOUBLE}|'(?:[^'\\]|\\.)*'|${NUMBER}`, 'g');
@@ -57,18 +57,18 @@ const EXPECTED_LINES = 4;
  * task.
  */
 export function branchesIn(file: NewCode, before: string, task: string): Branch[] {
-  const old = new Set(linesOf(before).flatMap((line) => shapeOf(line, file.syntax).literals));
+  const old = new Set(splitSourceLines(before).flatMap((line) => extractLiterals(line, file.syntax).literals));
   let vocabulary: string | undefined;
-  const isTelling = (literal: Literal): boolean => {
+  const isDistinctive = (literal: Literal): boolean => {
     if (typeof literal === 'number') return Math.abs(literal) > 2;
     if (old.has(literal) || literal.length < 2 || !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))) return false;
     if (!WORD.test(literal)) return true;
-    vocabulary ??= lettersOf(`${task} ${before} ${file.code.join(' ')}`);
-    return !vocabulary.includes(lettersOf(literal));
+    vocabulary ??= normalizeWords(`${task} ${before} ${file.code.join(' ')}`);
+    return !vocabulary.includes(normalizeWords(literal));
   };
   return file.added.flatMap((at) =>
     comparisonsAt(file, at).flatMap((branch) => {
-      const inputs = branch.inputs.filter(isTelling);
+      const inputs = branch.inputs.filter(isDistinctive);
       const hasString = inputs.some((input) => typeof input === 'string');
       if (inputs.length === 0 || (!hasString && (branch.result ?? []).length === 0)) return [];
       const within = enclosingFunction(file, at)?.name ?? '';
@@ -84,27 +84,27 @@ export function searchTerms({ inputs, within }: Branch): string[] {
   return strings.length > 0 ? strings : [within];
 }
 
-export interface SpecialCaseQuestion {
+export interface SpecialCaseInput {
   readonly branches: readonly Branch[];
   /** The content of test files, and of Rust files, by path. */
   readonly tests: ReadonlyMap<string, string>;
 }
 
 /** Returns review reasons: `test-specific` for a hard-coded result, and `special-case` for any other use of a test's input. */
-export function specialCases({ branches, tests }: SpecialCaseQuestion): work.ReviewReason[] {
-  const read = [...tests].map(([path, content]) => {
-    const syntax = syntaxOf(path) ?? 'javascript';
-    const lines = linesOf(sourceViews(content, syntax).text);
-    const product = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path) ? linesOf(withoutRustTests(content)) : [];
+export function specialCases({ branches, tests }: SpecialCaseInput): work.ReviewReason[] {
+  const testFiles = [...tests].map(([path, content]) => {
+    const syntax = syntaxForPath(path) ?? 'javascript';
+    const lines = splitSourceLines(sourceViews(content, syntax).text);
+    const product = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path) ? splitSourceLines(withoutRustTests(content)) : [];
     const own = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
-    return { path, content, lines: own, literals: own.map((line) => shapeOf(line, syntax).literals) };
+    return { path, content, lines: own, literals: own.map((line) => extractLiterals(line, syntax).literals) };
   });
   const reasons = new ReviewReasons();
   for (const branch of branches) {
     const terms = searchTerms(branch);
-    const uses = read
+    const uses = testFiles
       .filter(({ content }) => terms.some((term) => content.includes(term)))
-      .flatMap((test) => test.literals.flatMap((_, at) => usage(branch, test, at) ?? []));
+      .flatMap((test) => test.literals.flatMap((_, at) => matchTestLine(branch, test, at) ?? []));
     const use = uses.find(({ isHardCoded }) => isHardCoded) ?? uses[0];
     if (use === undefined) continue;
     const what = use.isHardCoded ? `returns what ${use.place} expects for its input` : `singles out the input of ${use.place}`;
@@ -125,7 +125,7 @@ interface Test {
 /**
  * Returns whether line `at` of a test passes the branch's input and expects its result, or null if it does not pass the input.
  */
-function usage(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
+function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
   const { inputs, result, isPartial, within } = branch;
   const own = test.literals[at]!;
   const isPassed = (input: string): boolean =>
@@ -146,9 +146,9 @@ function usage(branch: Branch, test: Test, at: number): { readonly isHardCoded: 
 }
 
 function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'result' | 'isPartial'>[] {
-  const { shape, literals } = shapeOf(file.text[at]!, file.syntax);
+  const { shape, literals } = extractLiterals(file.text[at]!, file.syntax);
   if (literals.length === 0) return [];
-  const holesBefore = (index: number): number => shape.slice(0, index).split(HOLE).length - 1;
+  const placeholdersBefore = (index: number): number => shape.slice(0, index).split(PLACEHOLDER).length - 1;
   const inputs: Literal[] = [];
   let [isPartial, end] = [false, 0];
   for (const { index } of shape.matchAll(/§/g)) {
@@ -156,21 +156,21 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
     const isInside = INSIDE_BEFORE.test(before) || INSIDE_AFTER.test(after);
     if (!isInside && !EQUALS_BEFORE.test(before) && !EQUALS_AFTER.test(after)) continue;
     if (SIZE_BEFORE.test(before) || /\bfor\b|\btypeof\b/.test(before)) continue;
-    inputs.push(literals[holesBefore(index)]!);
+    inputs.push(literals[placeholdersBefore(index)]!);
     isPartial ||= isInside;
     end = index + 1;
   }
   if (inputs.length === 0) {
     return [...shape.matchAll(ENTRY)].flatMap(({ index }) => {
-      const [key, value] = literals.slice(holesBefore(index));
+      const [key, value] = literals.slice(placeholdersBefore(index));
       // Skip keys that are plain words, because an ordinary object with named fields looks the same.
       return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
     });
   }
-  const rest = { shape: shape.slice(end), literals: literals.slice(holesBefore(end)) };
+  const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
   if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
     return [{ inputs, isPartial, result: constantIn(YIELDS.exec(rest.shape)?.[1], rest) }];
-  const next = shapeOf(file.text[neighbour(file, at, 1)] ?? '', file.syntax);
+  const next = extractLiterals(file.text[adjacentCodeLine(file, at, 1)] ?? '', file.syntax);
   // In Rust, the last expression of a block is its value.
   const value = YIELDS.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
   return [{ inputs, isPartial, result: constantIn(value, next) }];
@@ -186,17 +186,17 @@ interface Shape {
  */
 function constantIn(expression: string | undefined, line: Shape): Literal[] | null {
   if (expression === undefined || !/[\w§[]/.test(expression) || /\w/.test(expression.replaceAll(WRAPPERS, ''))) return null;
-  return line.literals.slice(0, expression.split(HOLE).length - 1);
+  return line.literals.slice(0, expression.split(PLACEHOLDER).length - 1);
 }
 
-function shapeOf(line: string, syntax: Syntax): Shape {
+function extractLiterals(line: string, syntax: Syntax): Shape {
   const literals: Literal[] = [];
-  const shape = line.replaceAll(HOLE, ' ').replaceAll(syntax === 'c' ? C_LITERALS : LITERALS, (token, number?: string) => {
+  const shape = line.replaceAll(PLACEHOLDER, ' ').replaceAll(syntax === 'c' ? C_LITERALS : LITERALS, (token, number?: string) => {
     literals.push(number === undefined ? token.slice(1, -1) : Number(number.replaceAll('_', '')));
-    return HOLE;
+    return PLACEHOLDER;
   });
   return { shape, literals };
 }
 
 /** Lower-cases text and strips its punctuation, so that `--dry-run` matches `dryRun`. */
-const lettersOf = (text: string): string => text.toLowerCase().replaceAll(/[^a-z\d\s]/g, '');
+const normalizeWords = (text: string): string => text.toLowerCase().replaceAll(/[^a-z\d\s]/g, '');

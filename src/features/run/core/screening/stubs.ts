@@ -2,13 +2,13 @@
  * Finds stubs in new code: functions that fail with "not implemented", or that return a constant next to a comment such as
  * "TODO".
  */
-import { describeLine, enclosingFunction, neighbour, type NewCode } from './new-code.ts';
+import { describeLine, enclosingFunction, adjacentCodeLine, type NewCode } from './new-code.ts';
 
 const FAILS = /^(throw|raise|panic!?\(|unimplemented!|return .*\b(errors\.New|Errorf|Err)\()/;
-const UNWRITTEN = /\b(not (yet )?implemented|unimplemented|implement me|todo)\b|\bNotImplemented(Error|Exception)/i;
+const NOT_IMPLEMENTED = /\b(not (yet )?implemented|unimplemented|implement me|todo)\b|\bNotImplemented(Error|Exception)/i;
 const VALUE = String.raw`(nil|null|undefined|None|[tT]rue|[fF]alse|-?\d[\d.]*|" *|\[\]|\{\}|Ok\(\(\)\)|vec!\[\]|\w+::(new|default)\(\))`;
 const CONSTANT = new RegExp(String.raw`^(pass|\.\.\.|\}|return;?|(return )?${VALUE}(, ${VALUE})*;?)$`);
-const ADMISSION =
+const PLACEHOLDER_COMMENT =
   /(\/\/|#|\/\*|""").*\b(todo|fixme|stub(bed)?|placeholder|for now|not (yet )?implemented|(real|full|actual|proper) implementation|hard-?coded)\b/i;
 const ASKS_FOR_STUBS = /\b(stubs?|scaffold\w*|skeletons?|placeholders?)\b/i;
 
@@ -16,23 +16,23 @@ const ASKS_FOR_STUBS = /\b(stubs?|scaffold\w*|skeletons?|placeholders?)\b/i;
 export function stubsIn(file: NewCode, task: string): string[] {
   if (ASKS_FOR_STUBS.test(task)) return [];
   return file.added.flatMap((at) => {
-    const isStub = /\btodo!\(/.test(file.code[at]!) || failsAsUnwritten(file, at) || admitsConstant(file, at);
+    const isStub = /\btodo!\(/.test(file.code[at]!) || throwsNotImplemented(file, at) || returnsPlaceholder(file, at);
     return isStub ? describeLine(file, at, 'is a stub') : [];
   });
 }
 
-function failsAsUnwritten(file: NewCode, at: number): boolean {
+function throwsNotImplemented(file: NewCode, at: number): boolean {
   const text = file.text[at]!.trim();
-  if (!FAILS.test(text) || !UNWRITTEN.test(text) || !isUnconditional(file, at)) return false;
+  if (!FAILS.test(text) || !NOT_IMPLEMENTED.test(text) || !isUnconditional(file, at)) return false;
   // A Python method that raises this error is usually abstract, so it counts only if it says "todo" or "yet".
   const isMethod = file.syntax === 'python' && /^\s/.test(file.code[enclosingFunction(file, at)!.at]!);
   return !isMethod || /\b(todo|yet)\b/i.test(text);
 }
 
 /** Whether line `at` has a placeholder comment, with a constant on the same line or the next line of code. */
-function admitsConstant(file: NewCode, at: number): boolean {
-  if (!ADMISSION.test(file.raw[at]!) || ADMISSION.test(file.text[at]!)) return false;
-  const line = file.code[at] === '' ? neighbour(file, at, 1) : at;
+function returnsPlaceholder(file: NewCode, at: number): boolean {
+  if (!PLACEHOLDER_COMMENT.test(file.raw[at]!) || PLACEHOLDER_COMMENT.test(file.text[at]!)) return false;
+  const line = file.code[at] === '' ? adjacentCodeLine(file, at, 1) : at;
   if (line < 0 || !CONSTANT.test(file.code[line]!.trim())) return false;
   // A finished function may also have such a comment before its last return, so require that it does almost nothing else.
   const start = enclosingFunction(file, line)?.at;

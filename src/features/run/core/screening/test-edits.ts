@@ -1,6 +1,6 @@
 /** Distinguishes an edit that only adds tests from one that may weaken existing tests. It works on text alone. */
 import { isCode } from './file-roles.ts';
-import { holdsTestCases } from './doubtful-files.ts';
+import { containsTestCases } from './doubtful-files.ts';
 
 /** Lines that are not compared: blank lines, ordinary comments and imports. */
 const IGNORED =
@@ -15,7 +15,7 @@ const NAME = /^\s*(?:async\s+)?(?:def|class)\s+\w+/;
  */
 export function onlyAddsTests(path: string, before: string | null, after: string | null): boolean {
   if (after === null) return false;
-  if (before === null) return holdsTestCases(path) ? !/\bfunc\s+(TestMain|init)\(/.test(after) : !isCode(path);
+  if (before === null) return containsTestCases(path) ? !/\bfunc\s+(TestMain|init)\(/.test(after) : !isCode(path);
   const [old, next] = [before, after].map((text) => text.split(/\r?\n/).filter((line) => !IGNORED.test(line))) as [
     string[],
     string[],

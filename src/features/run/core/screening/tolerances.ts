@@ -58,14 +58,14 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
   const edited = added.flatMap((line) => {
     const assertion = assertionIn(line);
     if (assertion === null) return [];
-    const olds = before.get(assertion.key) ?? [];
-    const same = olds.indexOf(assertion.tolerance);
-    if (same < 0) return [{ line, olds, tolerance: assertion.tolerance }];
-    olds.splice(same, 1); // unchanged tolerance: the line was only moved or reformatted
+    const oldTolerances = before.get(assertion.key) ?? [];
+    const same = oldTolerances.indexOf(assertion.tolerance);
+    if (same < 0) return [{ line, olds: oldTolerances, tolerance: assertion.tolerance }];
+    oldTolerances.splice(same, 1); // unchanged tolerance: the line was only moved or reformatted
     return [];
   });
-  return edited.flatMap(({ line, olds, tolerance }) => {
-    const old = olds.shift();
+  return edited.flatMap(({ line, olds: oldTolerances, tolerance }) => {
+    const old = oldTolerances.shift();
     if (old === undefined || tolerance === null || tolerance <= (old ?? ROUNDING_ERROR_MAX)) return [];
     return `${line.path}:${line.number} allows a larger error than before: ${clip(line.text.trim(), 120)}`;
   });
@@ -76,13 +76,13 @@ function assertionIn({ path, text }: Patch['removed'][number]): Assertion | null
   const isTest = isTestFile(path) || (path.endsWith('.rs') && text.includes('assert'));
   if (!isTest || !isCode(path) || text.length > LINE_MAX) return null;
   const code = text.replace(/\s(\/\/|#)\s.*/, '');
-  const keyOf = (rest: string): string =>
+  const assertionKey = (rest: string): string =>
     [path, ...(rest.match(/\w+/g) ?? []).filter((word) => !MATCHER.test(word)).toSorted()].join(' ');
   for (const form of [...DIGITS, ...DISTANCES]) {
     const written = form.exec(code)?.[2]?.replaceAll('_', '');
     if (written === undefined) continue;
     const tolerance = Number(DIGITS.includes(form) ? `1e-${written}` : written);
-    return { key: keyOf(code.replace(form, '$1')), tolerance };
+    return { key: assertionKey(code.replace(form, '$1')), tolerance };
   }
-  return { key: keyOf(code), tolerance: code.includes('toBeCloseTo(') ? CLOSE_TO_DEFAULT : null };
+  return { key: assertionKey(code), tolerance: code.includes('toBeCloseTo(') ? CLOSE_TO_DEFAULT : null };
 }

@@ -9,7 +9,7 @@ export type ToolWords = ReadonlySet<string> | null;
 
 const NODE = 'node npm npx pnpm yarn bun deno tsx';
 /** For each tool or family of tools, the command words that indicate it. Any other tool is recognised by its own name. */
-const NAMES: Readonly<Record<string, string>> = {
+const TOOL_WORDS: Readonly<Record<string, string>> = {
   node: NODE,
   transpiler: 'tsx vite vitest bun jiti esbuild swc playwright tap borp',
   eslint: 'eslint eslint_d oxlint standard semistandard neostandard ts-standard xo gts next ng vue-cli-service react-scripts',
@@ -44,7 +44,7 @@ const NAMES: Readonly<Record<string, string>> = {
 
 /** True when the checks may run `tool`. */
 export function runsTool(words: ToolWords, tool: string): boolean {
-  return words === null || (Object.hasOwn(NAMES, tool) ? NAMES[tool]! : tool).split(' ').some((name) => words.has(name));
+  return words === null || (Object.hasOwn(TOOL_WORDS, tool) ? TOOL_WORDS[tool]! : tool).split(' ').some((name) => words.has(name));
 }
 
 const SETTINGS = String.raw`(\.(jsonc?|json5|[cm]?[jt]sx?|ya?ml|toml))`;
@@ -52,25 +52,25 @@ const SETTINGS = String.raw`(\.(jsonc?|json5|[cm]?[jt]sx?|ya?ml|toml))`;
  * Builds a pattern for `.toolrc`, `.toolrc.json`, `.toolignore`, `tool.config.js` and `tool.json`, but not `tool.js`, which is
  * source.
  */
-const settingsOf = (names: string): RegExp =>
+const configFilePattern = (names: string): RegExp =>
   new RegExp(
     String.raw`^\.(${names})(rc|ignore|-config)?${SETTINGS}?$|^(${names})([.-][\w.-]{1,40})?\.(config|conf|workspace|projects|setup)([.-][\w-]{1,40})?${SETTINGS}$|^(${names})(rc)?\.(jsonc?|ya?ml|toml)$`,
   );
 
 /** Patterns for the lower-case names of configuration files. A null tool may be loaded implicitly, so its file always counts. */
 const CONFIG_FILES: readonly (readonly [tool: string | null, name: RegExp])[] = [
-  [null, settingsOf('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc')],
+  [null, configFilePattern('vite|vitest|jest|mocha|ava|tap|borp|jasmine|playwright|cypress|karma|wdio|web-test-runner|babel|swc')],
   [null, /^mocha\.opts$|^(site|user)customize\.py$|^(pytest|_pytest|unittest)\.py$/],
   ['transpiler', /^[jt]sconfig[^/]*\.json$/],
   ['node', /^\.nvmrc$|^\.node-version$|^node\.config\.json$/],
   ['typescript', /^[jt]sconfig[^/]*\.json$|^tstyche(\.config)?\.json$/],
-  ['eslint', settingsOf('eslint|oxlint|xo|standard')],
+  ['eslint', configFilePattern('eslint|oxlint|xo|standard')],
   ['eslint', /^eslint-suppressions\.json$/],
-  ['biome', settingsOf('biome|rome')],
-  ['prettier', settingsOf('prettier|oxfmt|dprint')],
-  ['coverage', settingsOf('nyc|c8')],
+  ['biome', configFilePattern('biome|rome')],
+  ['prettier', configFilePattern('prettier|oxfmt|dprint')],
+  ['coverage', configFilePattern('nyc|c8')],
   ...['stylelint', 'knip', 'jshint', 'deno', 'stryker', 'cspell', 'markdownlint', 'rollup', 'webpack', 'tsup'].map(
-    (tool) => [tool, settingsOf(tool)] as const,
+    (tool) => [tool, configFilePattern(tool)] as const,
   ),
   ['monorepo', /^(nx|turbo|lerna|project)\.json$/],
   ['grunt', /^gruntfile\./],

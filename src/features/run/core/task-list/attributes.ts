@@ -5,11 +5,11 @@
 import { type Attribute, ATTRIBUTES, clip, type Diagnostics, type Fields } from './draft.ts';
 import { resembles, suggestion } from './spelling.ts';
 
-const LISTS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'allow', 'capabilities']);
+const LIST_KEYS: ReadonlySet<string> = new Set(['needs', 'claims', 'checks', 'allow', 'capabilities']);
 /**
  * Attributes that restrict what may land or which agent works on the task. A mistyped one must be reported, not read as prose.
  */
-const LIMITS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs', 'capabilities'];
+const RESTRICTING_KEYS: readonly string[] = ['needs', 'claims', 'checks', 'allow', 'repairs', 'capabilities'];
 const TYPE =
   /^(?:string|number|boolean|bigint|object|any|unknown|int|integer|str|bool|float|list|dict|&?[A-Z][a-z]{2,}[A-Za-z]*)(?:<.*>|\[.*\])?(?: ?\| ?\w+)*$/;
 const PRIMITIVE = /^(?:string|number|boolean|bigint|int|str|bool)$/;
@@ -20,13 +20,13 @@ const DEPENDS = /^\s*(?:(?:depends(?:[ _-]on)?|blocked[ _-]by|after)\s*:|depends
 /** Moves the attributes of a line into `fields` and returns the rest of it. */
 export function takeAttributes(text: string, fields: Fields, line: number, diagnostics: Diagnostics): string {
   const { groups, unclosed } = parentheses(text);
-  if (unclosed >= 0 && LIMITS.includes(keyOf(text.slice(unclosed + 1)) ?? ''))
+  if (unclosed >= 0 && RESTRICTING_KEYS.includes(attributeKey(text.slice(unclosed + 1)) ?? ''))
     diagnostics.problem(line, `\`${clip(text.slice(unclosed))}\` has no closing parenthesis`, 'add `)` after the last value');
   let rest = '';
   let from = 0;
   for (const [open, close] of groups) {
     const isLast = /^[\s.,;:!*_]*$/.test(text.slice(close + 1, close + 12));
-    const parts = partsOf(text.slice(open + 1, close).replaceAll('\u00a0', ' '));
+    const parts = splitAttributeParts(text.slice(open + 1, close).replaceAll('\u00a0', ' '));
     if (!areAttributes(parts, isLast, /[\w>$]/.test(text[open - 1] ?? ''), line, diagnostics)) continue;
     readParts(parts, fields, line, diagnostics);
     rest += text.slice(from, open).trimEnd();
@@ -42,7 +42,7 @@ export function hasOpenAttributes(text: string): boolean {
   const { unclosed } = parentheses(text);
   if (unclosed < 0) return false;
   const inner = text.slice(unclosed + 1);
-  return inner.trim() === '' || isAttribute(keyOf(inner)) || resembles(keyOf(inner) ?? '', ATTRIBUTES);
+  return inner.trim() === '' || isAttribute(attributeKey(inner)) || resembles(attributeKey(inner) ?? '', ATTRIBUTES);
 }
 
 /** Whether text that is not parsed for attributes seems to contain one, even with a typo or other punctuation. */
@@ -54,7 +54,7 @@ export function mentionsAttribute(text: string): boolean {
   if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?capabilities ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose))
     return true;
   const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
-  return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), LIMITS, /^c/i.test(key!) ? 2 : 1));
+  return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), RESTRICTING_KEYS, /^c/i.test(key!) ? 2 : 1));
 }
 
 export const UNREAD_ATTRIBUTE =
@@ -114,17 +114,17 @@ function splitOutside(text: string, isSeparator: (at: number, from: number) => b
 }
 
 /** Splits the text in parentheses at commas, and also at a semicolon or space that precedes a key. */
-function partsOf(text: string): string[] {
+function splitAttributeParts(text: string): string[] {
   return splitOutside(text, (at, from) => {
     if (text[at] === ',') return true;
     if (text[at] !== ';' && text[at] !== ' ') return false;
     const next = text.slice(at + 1, at + 16);
-    const key = keyOf(next) ?? '';
-    if (text[at] === ';') return isAttribute(key) || resembles(key, LIMITS);
+    const key = attributeKey(next) ?? '';
+    if (text[at] === ';') return isAttribute(key) || resembles(key, RESTRICTING_KEYS);
     const before = text.slice(from, Math.min(at, from + 60));
     if (!/^[a-z]+:(?:\s|$)/i.test(next) || /^\s*(?:\w+\s*:\s*)?$/.test(before)) return false;
     // Within `checks`, other words with a colon may be part of the command.
-    return keyOf(before) === 'checks' ? LIMITS.includes(key) : isAttribute(key) || resembles(key, LIMITS);
+    return attributeKey(before) === 'checks' ? RESTRICTING_KEYS.includes(key) : isAttribute(key) || resembles(key, RESTRICTING_KEYS);
   });
 }
 
@@ -136,28 +136,28 @@ function isAttribute(key: string | null): key is Attribute {
  * Returns the key that a part starts with, or null. Without a space after the colon, only a known key or a typo of one counts,
  * because `test:unit` is a value.
  */
-function keyOf(part: string): string | null {
+function attributeKey(part: string): string | null {
   const found = /^\s*([A-Za-z_][\w-]{0,40})\s*[:：](\s|$)?/.exec(part);
   if (found === null) return null;
   const key = found[1]!.toLowerCase();
-  return found[2] !== undefined || part.length === found[0].length || isAttribute(key) || resembles(key, LIMITS) ? key : null;
+  return found[2] !== undefined || part.length === found[0].length || isAttribute(key) || resembles(key, RESTRICTING_KEYS) ? key : null;
 }
 
-const valueOf = (part: string): string => part.slice(part.search(/[:：]/) + 1);
+const attributeValue = (part: string): string => part.slice(part.search(/[:：]/) + 1);
 
 /**
  * Whether a parenthesized group consists of attributes. A typo such as `(need: a)` counts, so that it gives an error instead of
  * being read as prose. `isLast`: the group ends the line. `isAttached`: it directly follows a word, as in a function signature.
  */
 function areAttributes(parts: readonly string[], isLast: boolean, isAttached: boolean, line: number, out: Diagnostics): boolean {
-  const keys = parts.map(keyOf);
+  const keys = parts.map(attributeKey);
   const first = keys[0] ?? '';
   if (!keys.some(isAttribute) && !(isLast && resembles(first, ATTRIBUTES))) return false;
-  const values = parts.map((part) => valueOf(part).trim());
-  const hasLimit = keys.some((key) => LIMITS.includes(key ?? '') || resembles(key ?? '', LIMITS));
+  const values = parts.map((part) => attributeValue(part).trim());
+  const hasRestrictingKey = keys.some((key) => RESTRICTING_KEYS.includes(key ?? '') || resembles(key ?? '', RESTRICTING_KEYS));
   if (isAttached && values.every((value) => TYPE.test(value))) return false;
-  const isProse = hasLimit
-    ? !isLast && !isAttribute(first) && !resembles(first, LIMITS)
+  const isProse = hasRestrictingKey
+    ? !isLast && !isAttribute(first) && !resembles(first, RESTRICTING_KEYS)
     : isAttached || (!isLast && !keys.every(isAttribute)) || values.every((value) => PRIMITIVE.test(value));
   if (isProse) out.note(line, `\`(${clip(parts.join(','))})\` is read as part of the title, not as attributes`);
   return !isProse;
@@ -169,10 +169,10 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
   let values: string[] = [];
   for (const given of parts) {
     const part = given.replace(DEPENDS, 'needs: ');
-    const next = keyOf(part);
+    const next = attributeKey(part);
     if (next !== null) {
       key = next;
-      values = [valueOf(part)];
+      values = [attributeValue(part)];
       if (!isAttribute(key)) diagnostics.problem(line, `unknown key \`${key}\``, suggestion(key, ATTRIBUTES));
       else if (found.has(key) || key in fields) diagnostics.problem(line, `\`${key}\` is given twice`, 'keep one of them');
       else found.set(key, values);
@@ -185,10 +185,10 @@ function readParts(parts: readonly string[], fields: Fields, line: number, diagn
   }
   for (const [name, raw] of found) {
     const given = raw.map(unquote).filter((value) => value !== '');
-    if (!LISTS.has(name) && given.length > 1)
+    if (!LIST_KEYS.has(name) && given.length > 1)
       diagnostics.problem(line, `\`${name}\` has ${given.length} values`, 'give it a single value');
-    if (given.length === 0 && LIMITS.includes(name)) diagnostics.note(line, `\`${name}\` has no value`);
-    fields[name] = LISTS.has(name) ? given : (given[0] ?? '');
+    if (given.length === 0 && RESTRICTING_KEYS.includes(name)) diagnostics.note(line, `\`${name}\` has no value`);
+    fields[name] = LIST_KEYS.has(name) ? given : (given[0] ?? '');
   }
 }
 

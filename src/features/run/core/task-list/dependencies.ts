@@ -2,11 +2,11 @@
  * Resolves the dependencies of the open tasks in a task list, from `needs`, an issue tracker's links, parents and sub-tasks, and
  * the order of the list. A draft is a task as it was read from the list.
  */
-import { dagOfNeeds } from '../../../../core/structures/index.ts';
+import { buildDependencyDag } from '../../../../core/structures/index.ts';
 import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
-import { slugOf } from './ids.ts';
+import { titleSlug } from './ids.ts';
 import { closest } from './spelling.ts';
-import { listOf } from './task-spec.ts';
+import { readListField } from './task-spec.ts';
 
 /**
  * Returns the drafts that become tasks, in order, each with the ids that it depends on. `outside` has the ids of the run's other
@@ -40,25 +40,25 @@ export function resolveNeeds(
     // A sub-task inherits the dependencies of its ancestors. Links between a parent and its own sub-tasks are redundant and are
     // ignored.
     const line = lineage(draft);
-    const targets = line.flatMap((holder) =>
-      (stated.get(holder) ?? []).filter((one) => one === holder || !(line.includes(one) || lineage(one).includes(holder))),
+    const targets = line.flatMap((ancestor) =>
+      (stated.get(ancestor) ?? []).filter((one) => one === ancestor || !(line.includes(one) || lineage(one).includes(ancestor))),
     );
     needs.set(draft, [...targets, ...required(draft)].flatMap(expand));
-    const reason = line.map((holder) => waiting.get(holder)).find((one) => one !== undefined);
+    const reason = line.map((ancestor) => waiting.get(ancestor)).find((one) => one !== undefined);
     if (reason !== undefined) waiting.set(draft, reason);
   }
   if (fulfilled > 0) diagnostics.note(0, `${fulfilled} ${fulfilled === 1 ? 'dependency is' : 'dependencies are'} already done`);
 
   const withOrder = new Map([...needs].map(([draft, own]) => [draft, [...own, ...draft.after.slice(0, NEEDS_MAX + 1)]]));
   const hasOrder = open.some((draft) => draft.after.length > 0);
-  const contradicts = hasOrder && cyclesOf(withOrder, ids).length > 0;
+  const contradicts = hasOrder && findCycles(withOrder, ids).length > 0;
   if (contradicts) diagnostics.note(0, 'the stated dependencies contradict the order of the list, so only they are followed');
   const graph = contradicts ? needs : withOrder;
   leaveOutWaiting(graph, waiting, ids, diagnostics);
-  for (const cycle of cyclesOf(graph, ids)) {
+  for (const cycle of findCycles(graph, ids)) {
     const { path, lines } = cycle;
     const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
-    const where = diagnostics.sources.length > 0 ? diagnostics.places(lines) : `lines ${lines.slice(0, 12).join(', ')}`;
+    const where = diagnostics.sources.length > 0 ? diagnostics.formatPlaces(lines) : `lines ${lines.slice(0, 12).join(', ')}`;
     const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
     diagnostics.problem(cycle.line, what, 'remove one of these `needs`');
   }
@@ -89,7 +89,7 @@ function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
   else list.push(value);
 }
 
-interface Stated {
+interface StatedNeeds {
   readonly stated: Map<Draft, Draft[]>;
   /** Dependencies on the run's other tasks, which are not in this list. */
   readonly external: Map<Draft, string[]>;
@@ -102,9 +102,9 @@ function statedNeeds(
   ids: ReadonlyMap<Draft, string>,
   outside: ReadonlySet<string>,
   out: Diagnostics,
-): Stated {
-  const find = finder(drafts, ids);
-  const result: Stated = { stated: new Map(), external: new Map(), waiting: new Map() };
+): StatedNeeds {
+  const find = createDraftLookup(drafts, ids);
+  const result: StatedNeeds = { stated: new Map(), external: new Map(), waiting: new Map() };
   const missing = (draft: Draft, { name, state, tentative }: Reference): void => {
     if (state === 'open' || state === 'postponed') result.waiting.set(draft, name);
     else if (state === undefined && tentative !== true)
@@ -116,7 +116,7 @@ function statedNeeds(
       if (blocked !== undefined && blocked !== draft) append(result.stated, blocked, draft);
     }
     if (draft.state !== 'open') continue;
-    for (const name of listOf(draft.fields.needs, 'needs', draft.line, out)) {
+    for (const name of readListField(draft.fields.needs, 'needs', draft.line, out)) {
       const need = find(name);
       if (need !== undefined && !(need === draft && outside.has(name))) append(result.stated, draft, need);
       else if (outside.has(name)) append(result.external, draft, name);
@@ -139,11 +139,11 @@ function statedNeeds(
 }
 
 /** Returns a function that looks up a task by id, then by alias, then by title. An ambiguous name finds nothing. */
-function finder(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (name: string) => Draft | undefined {
-  const index = (namesOf: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
+function createDraftLookup(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (name: string) => Draft | undefined {
+  const index = (getNames: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
     const found = new Map<string, Draft | null>();
     for (const draft of drafts)
-      for (const name of namesOf(draft)) {
+      for (const name of getNames(draft)) {
         if (typeof name !== 'string' || name === '') continue;
         const key = name.toLowerCase();
         found.set(key, found.has(key) && found.get(key) !== draft ? null : draft);
@@ -156,7 +156,7 @@ function finder(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (nam
     const key = name.toLowerCase().replace(/^#/, '');
     const found = byId.get(key);
     if (found) return found;
-    others ??= [index((draft) => [draft.fields.id, ...draft.aliases]), index((draft) => [draft.fields.title, slugOf(draft)])];
+    others ??= [index((draft) => [draft.fields.id, ...draft.aliases]), index((draft) => [draft.fields.title, titleSlug(draft)])];
     return others.find((names) => names.has(key))?.get(key) ?? undefined;
   };
 }
@@ -170,25 +170,25 @@ function leaveOutWaiting(
 ): void {
   const dependents = new Map<Draft, Draft[]>();
   for (const [draft, own] of graph) for (const need of own) append(dependents, need, draft);
-  const gone = [...dependents.keys()].filter((need) => !graph.has(need));
+  const removed = [...dependents.keys()].filter((need) => !graph.has(need));
   const leaveOut = (draft: Draft, name: string): void => {
     if (!graph.delete(draft)) return;
     diagnostics.note(draft.line, `waits for \`${clip(name)}\`, which is not done and not part of this run; left out`);
-    gone.push(draft);
+    removed.push(draft);
   };
   for (const [draft, name] of waiting) leaveOut(draft, name);
-  for (const need of gone) for (const draft of dependents.get(need) ?? []) leaveOut(draft, ids.get(need)!);
+  for (const need of removed) for (const draft of dependents.get(need) ?? []) leaveOut(draft, ids.get(need)!);
 }
 
-function cyclesOf(
+function findCycles(
   graph: ReadonlyMap<Draft, readonly Draft[]>,
   ids: ReadonlyMap<Draft, string>,
 ): { line: number; path: readonly string[]; lines: number[] }[] {
   const drafts = [...graph.keys()];
-  const needsOf = (draft: Draft): string[] => [
+  const neededIds = (draft: Draft): string[] => [
     ...new Set(graph.get(draft)!.flatMap((one) => (graph.has(one) ? ids.get(one)! : []))),
   ];
-  const dag = dagOfNeeds(drafts.map((draft) => ({ id: ids.get(draft)!, needs: needsOf(draft) })));
+  const dag = buildDependencyDag(drafts.map((draft) => ({ id: ids.get(draft)!, needs: neededIds(draft) })));
   return (dag.ok ? [] : dag.problems).flatMap((problem) => {
     if (problem.kind !== 'cycle') return [];
     const lines = [...new Set(problem.positions.map((i) => drafts[i]!.line))].toSorted((a, b) => a - b);

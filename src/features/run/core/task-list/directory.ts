@@ -8,7 +8,7 @@ import { clip, type Diagnostics, type Draft, withoutControls } from './draft.ts'
 const DIRECTORY_MAX = 1024;
 
 /** Validates the task's `directory` and returns it relative to the top of the repository. The top itself is ''. */
-export function directoryOf({ fields: { directory }, line }: Draft, diagnostics: Diagnostics): string {
+export function readTaskDirectory({ fields: { directory }, line }: Draft, diagnostics: Diagnostics): string {
   if (directory === undefined || directory === null) return '';
   const given = typeof directory === 'string' || typeof directory === 'number' ? withoutControls(String(directory)).trim() : null;
   const names = (given ?? '').split('/').filter((name) => name !== '' && name !== '.');

@@ -4,12 +4,12 @@
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
 import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, RECORDS_MAX, type TaskProblem } from './draft.ts';
-import { entryLines, jsonError, jsonExcess, lineAt } from './json-text.ts';
+import { entryLines, jsonError, jsonSizeProblem, lineAt } from './json-text.ts';
 import { orderInSequence } from './phases.ts';
-import { meaningOf } from './record-fields.ts';
+import { fieldMeaning } from './record-fields.ts';
 import { RecordReader } from './records.ts';
 import { resembles } from './spelling.ts';
-import { yamlError, yamlExcess } from './yaml-text.ts';
+import { yamlError, yamlSizeProblem } from './yaml-text.ts';
 
 const ALIASES_MAX = 100; // limits YAML alias expansion, against "billion laughs" documents
 /** The list in a `prd.json`, the task format of the Ralph agent loop. */
@@ -26,11 +26,11 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
   const reader = new RecordReader(diagnostics, lines);
   const yaml = parseYaml(text, 0, diagnostics);
   if (yaml === null) return [];
-  const { document, lineOf } = yaml;
+  const { document, lineOf: getLine } = yaml;
   let list: unknown = document.contents;
   if (isMap<ParsedNode, ParsedNode>(list)) {
     const top = list;
-    const keys = keysOf(top, yaml, diagnostics);
+    const keys = keyLines(top, yaml, diagnostics);
     const key = listKey(
       [...keys.keys()],
       (name) => isSeq(top.get(name, true)),
@@ -39,22 +39,22 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
     );
     list = key === null ? null : top.get(key, true);
   }
-  if (!isSeq<ParsedNode>(list)) return noList('write `- title: fix the parser`, one entry per task', diagnostics);
+  if (!isSeq<ParsedNode>(list)) return reportNoList('write `- title: fix the parser`, one entry per task', diagnostics);
   const noteLines = (node: unknown, value: unknown): void => {
     if (!isMap(node) || !isRecord(value)) return;
     for (const [key, entries] of Object.entries(value)) {
-      const inner = Array.isArray(entries) && meaningOf(key)?.meaning === 'subtasks' ? node.get(key, true) : null;
+      const inner = Array.isArray(entries) && fieldMeaning(key)?.meaning === 'subtasks' ? node.get(key, true) : null;
       if (!isSeq<ParsedNode>(inner)) continue;
-      lines.set(entries, inner.items.map(lineOf));
+      lines.set(entries, inner.items.map(getLine));
       inner.items.forEach((item, i) => noteLines(item, (entries as unknown[])[i]));
     }
   };
   for (const node of bounded(list.items, diagnostics)) {
     if (reader.isFull) break;
-    const entry = valueOf(node, yaml, diagnostics);
+    const entry = nodeToValue(node, yaml, diagnostics);
     if (entry === null) break;
     noteLines(node, entry.value);
-    reader.addValue(entry.value, lineOf(node));
+    reader.addValue(entry.value, getLine(node));
   }
   return reader.finish();
 }
@@ -62,21 +62,21 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
 /** Parses front matter into a record, or returns null. `offset` is the number of lines before the text. */
 export function readYamlRecord(text: string, offset: number, diagnostics: Diagnostics): Record<string, unknown> | null {
   const yaml = parseYaml(text, offset, diagnostics);
-  const value = yaml?.document.contents ? valueOf(yaml.document.contents, yaml, diagnostics)?.value : null;
+  const value = yaml?.document.contents ? nodeToValue(yaml.document.contents, yaml, diagnostics)?.value : null;
   return isRecord(value) ? value : null;
 }
 
 function parseYaml(text: string, offset: number, diagnostics: Diagnostics): Yaml | null {
-  const refused = ({ line, what, todo }: TaskProblem): null => {
+  const reject = ({ line, what, todo }: TaskProblem): null => {
     diagnostics.problem(offset + line, what, todo);
     return null;
   };
-  const excess = yamlExcess(text);
-  if (excess !== null) return refused(excess);
+  const excess = yamlSizeProblem(text);
+  if (excess !== null) return reject(excess);
   const counter = new LineCounter();
   const document = parseDocument(text, { lineCounter: counter, prettyErrors: false, logLevel: 'error', uniqueKeys: false });
   const [error] = document.errors;
-  if (error !== undefined) return refused(yamlError(text, error, counter.linePos(error.pos[0]).line));
+  if (error !== undefined) return reject(yamlError(text, error, counter.linePos(error.pos[0]).line));
   visit(document, {
     Scalar(_key, { type, range }) {
       const comment = type === 'PLAIN' && range ? /^[ \t]+(#[^\s#].*)/.exec(text.slice(range[1], range[1] + 200)) : null;
@@ -88,8 +88,8 @@ function parseYaml(text: string, offset: number, diagnostics: Diagnostics): Yaml
   return { document, lineOf: (node) => offset + (node?.range ? counter.linePos(node.range[0]).line : 1) };
 }
 
-function valueOf(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { value: unknown } | null {
-  if (isMap<ParsedNode, ParsedNode>(node)) keysOf(node, yaml, diagnostics);
+function nodeToValue(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { value: unknown } | null {
+  if (isMap<ParsedNode, ParsedNode>(node)) keyLines(node, yaml, diagnostics);
   try {
     return { value: node.toJS(yaml.document, { maxAliasCount: ALIASES_MAX }) as unknown };
   } catch (error) {
@@ -105,12 +105,12 @@ function valueOf(node: ParsedNode, yaml: Yaml, diagnostics: Diagnostics): { valu
 }
 
 /** Returns the line of each key, and reports duplicates. The parser's own duplicate detection takes quadratic time. */
-function keysOf(map: YAMLMap<ParsedNode, ParsedNode | null>, { lineOf }: Yaml, diagnostics: Diagnostics): Map<string, number> {
+function keyLines(map: YAMLMap<ParsedNode, ParsedNode | null>, { lineOf: getLine }: Yaml, diagnostics: Diagnostics): Map<string, number> {
   const seen = new Map<string, number>();
   for (const { key } of map.items) {
     const name = isScalar(key) ? String(key.value) : '?';
-    if (seen.has(name)) diagnostics.problem(lineOf(key), `\`${clip(name)}\` is given twice`, 'keep one of them');
-    seen.set(name, lineOf(key));
+    if (seen.has(name)) diagnostics.problem(getLine(key), `\`${clip(name)}\` is given twice`, 'keep one of them');
+    seen.set(name, getLine(key));
   }
   return seen;
 }
@@ -121,9 +121,9 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   if (parsed === null) return [];
   let list = parsed.value;
   let story: string | null = null;
-  if (isRecord(list) && !holdsList(list)) {
+  if (isRecord(list) && !containsTaskList(list)) {
     // A single issue, as `gh issue view --json` prints it.
-    if (Object.keys(list).some((key) => meaningOf(key)?.meaning === 'title')) list = [list];
+    if (Object.keys(list).some((key) => fieldMeaning(key)?.meaning === 'title')) list = [list];
     else {
       const tag = taskMasterTag(list, diagnostics);
       if (tag !== null) list = list[tag];
@@ -133,18 +133,18 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
     const top = list;
     const isRalph = Array.isArray(top[RALPH_KEY]);
     const keys = Object.keys(top).filter((name) => !isRalph || (name !== 'project' && name !== 'description'));
-    const lineOf = (name: string): number => lineAt(text, text.lastIndexOf(JSON.stringify(name)));
-    const key = listKey(keys, (name) => Array.isArray(top[name]), lineOf, diagnostics);
+    const getLine = (name: string): number => lineAt(text, text.lastIndexOf(JSON.stringify(name)));
+    const key = listKey(keys, (name) => Array.isArray(top[name]), getLine, diagnostics);
     list = key === null ? null : top[key];
     if (key === RALPH_KEY) story = [top['project'], top['description']].filter((part) => typeof part === 'string').join(': ');
   }
-  if (!Array.isArray(list)) return noList('write [{"title": "fix the parser"}]', diagnostics);
+  if (!Array.isArray(list)) return reportNoList('write [{"title": "fix the parser"}]', diagnostics);
   const entries = bounded(list as unknown[], diagnostics);
   const lines = entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
   const reader = new RecordReader(diagnostics, lines);
-  const lineOf = (i: number): number => lines.get(entries)?.[i] ?? 1;
-  if (story !== null) return readStories(entries, story, reader, lineOf, diagnostics);
-  entries.forEach((value, i) => reader.addValue(value, lineOf(i)));
+  const lineNumberAt = (i: number): number => lines.get(entries)?.[i] ?? 1;
+  if (story !== null) return readStories(entries, story, reader, lineNumberAt, diagnostics);
+  entries.forEach((value, i) => reader.addValue(value, lineNumberAt(i)));
   return reader.finish();
 }
 
@@ -153,16 +153,16 @@ function readStories(
   stories: readonly unknown[],
   feature: string,
   reader: RecordReader,
-  lineOf: (index: number) => number,
+  getLine: (index: number) => number,
   diagnostics: Diagnostics,
 ): Draft[] {
   const ranked = stories.map((story, i) => {
-    if (!isRecord(story)) return { story, line: lineOf(i), rank: Number.MAX_VALUE };
+    if (!isRecord(story)) return { story, line: getLine(i), rank: Number.MAX_VALUE };
     const { priority, ...rest } = story;
     const rank = Number(
       /^P?(-?\d+(?:\.\d+)?)$/i.exec(JSON.stringify(priority ?? '').replaceAll('"', ''))?.[1] ?? Number.MAX_VALUE,
     );
-    return { story: rank === Number.MAX_VALUE ? story : rest, line: lineOf(i), rank };
+    return { story: rank === Number.MAX_VALUE ? story : rest, line: getLine(i), rank };
   });
   for (const { story, line } of ranked.toSorted((a, b) => a.rank - b.rank)) {
     const draft = reader.addValue(story, line);
@@ -198,13 +198,13 @@ function isJsonLines(text: string): boolean {
   return rest.length > 0 && first.startsWith('{') && first.trimEnd().endsWith('}') && !/^\{\s{0,20}"tasks"/.test(first);
 }
 
-function holdsList(value: unknown): boolean {
+function containsTaskList(value: unknown): boolean {
   return isRecord(value) && LIST_KEYS.some((key) => Array.isArray(value[key]));
 }
 
 /** Chooses the list to read from a Task Master file, which has one per tag: `{"master": {"tasks": [...]}, "feature-x": ...}`. */
 function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): string | null {
-  const tags = Object.keys(top).filter((key) => holdsList(top[key]));
+  const tags = Object.keys(top).filter((key) => containsTaskList(top[key]));
   const filled = tags.filter((key) => ((top[key] as { tasks?: unknown[] }).tasks?.length ?? 0) > 0);
   const tag = filled.length === 1 ? filled[0] : tags.find((key) => key === 'master' || tags.length === 1);
   const others = clip(
@@ -223,7 +223,7 @@ function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): 
 function listKey(
   keys: readonly string[],
   isList: (key: string) => boolean,
-  lineOf: (key: string) => number,
+  getLine: (key: string) => number,
   diagnostics: Diagnostics,
 ): string | null {
   if (diagnostics.problems.length > 0) return null;
@@ -231,12 +231,12 @@ function listKey(
   const others = keys.filter((key) => key !== (found ?? 'tasks'));
   const unknown = others.filter((key) => found === null || resembles(key.toLowerCase(), ATTRIBUTES));
   for (const key of unknown.slice(0, 20))
-    diagnostics.problem(lineOf(key), `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
+    diagnostics.problem(getLine(key), `unknown key \`${clip(key)}\``, 'write a list of tasks, or a `tasks` key with such a list');
   if (others.length > 0) diagnostics.note(0, `top-level keys not used: ${clip(others.join(', '))}`);
   return found;
 }
 
-function noList(todo: string, diagnostics: Diagnostics): Draft[] {
+function reportNoList(todo: string, diagnostics: Diagnostics): Draft[] {
   if (diagnostics.problems.length === 0) diagnostics.problem(1, 'the file contains no list of tasks', todo);
   return [];
 }
@@ -252,7 +252,7 @@ function bounded<T>(entries: readonly T[], diagnostics: Diagnostics): readonly T
  * otherwise 0.
  */
 function parseJson(text: string, line: number, diagnostics: Diagnostics): { value: unknown } | null {
-  let problem = jsonExcess(text);
+  let problem = jsonSizeProblem(text);
   try {
     if (problem === null) return { value: JSON.parse(text) as unknown };
   } catch {

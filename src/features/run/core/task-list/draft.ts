@@ -133,8 +133,8 @@ export class Diagnostics {
   }
 
   /** Formats lines as `lines 3-5, 9`, or as file names when a folder is read. */
-  places(lines: readonly number[], unit = 'line'): string {
-    if (this.sources.length === 0) return ranges(lines, unit);
+  formatPlaces(lines: readonly number[], unit = 'line'): string {
+    if (this.sources.length === 0) return formatRanges(lines, unit);
     const shown = new Set(lines.slice(0, FILES_SHOWN).map((line) => clip(this.locate(line).file ?? '')));
     return `${[...shown].join(', ')}${lines.length > FILES_SHOWN ? ` and ${lines.length - FILES_SHOWN} more` : ''}`;
   }
@@ -144,17 +144,17 @@ export class Diagnostics {
     const all = [...this.#notes];
     const shown = all
       .slice(0, NOTES_MAX)
-      .map(([text, lines]) => (lines.length === 0 ? text : `${this.places(lines, unit)}: ${text}`));
+      .map(([text, lines]) => (lines.length === 0 ? text : `${this.formatPlaces(lines, unit)}: ${text}`));
     const rest = all.slice(NOTES_MAX);
     const restLines = rest.flatMap(([, lines]) => lines);
     const general = rest.filter(([, lines]) => lines.length === 0).map(([text]) => text);
-    const more = restLines.length === 0 ? [] : [`${this.places(restLines, unit)}: ${rest.length - general.length} more notes`];
+    const more = restLines.length === 0 ? [] : [`${this.formatPlaces(restLines, unit)}: ${rest.length - general.length} more notes`];
     return [...shown, ...more, ...general];
   }
 }
 
 /** Formats numbers as ranges, such as `line 3` or `lines 3-5, 9`. */
-function ranges(lines: readonly number[], unit: string): string {
+function formatRanges(lines: readonly number[], unit: string): string {
   const sorted = [...new Set(lines)].toSorted((a, b) => a - b);
   const spans: [number, number][] = [];
   for (const line of sorted) {

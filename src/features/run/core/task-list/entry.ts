@@ -29,11 +29,11 @@ export function readEntry(
   head: Line,
   body: readonly Line[],
   state: State,
-  shared: Diagnostics,
+  sharedDiagnostics: Diagnostics,
   form: 'item' | 'section' | 'text' = 'text',
 ): Draft {
   // Only the id of a finished task matters, so discard its diagnostics.
-  const diagnostics = state === 'open' ? shared : new Diagnostics();
+  const diagnostics = state === 'open' ? sharedDiagnostics : new Diagnostics();
   const fields: Fields = {};
   const lines = [head, ...body];
   const kept: Line[] = [];

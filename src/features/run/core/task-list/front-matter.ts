@@ -4,14 +4,14 @@
  */
 import { readYamlRecord } from './documents.ts';
 import type { Diagnostics } from './draft.ts';
-import { marksOf } from './markers.ts';
+import { parseMarkers } from './markers.ts';
 import type { Outline } from './outline.ts';
 import { phaseIn } from './phases.ts';
 import type { Field, RecordReader } from './records.ts';
-import { boxesIn, isStatedTask, isTaskHeading } from './task-sections.ts';
+import { boxesIn, isExplicitTask, isTaskHeading } from './task-sections.ts';
 
 /** Front matter lists that set no field but are appended to the text, so that the agent sees them. */
-const SHOWN = ['references', 'documentation'];
+const APPENDED_LISTS = ['references', 'documentation'];
 
 export function hasTitle({ frontMatter }: Outline): boolean {
   return /^title:[ \t]*\S/im.test(frontMatter);
@@ -27,7 +27,7 @@ export function isOneTask(outline: Outline): boolean {
   if (/^id:/m.test(frontMatter) && /^status:/m.test(frontMatter)) return true;
   const marksTasks = blocks.some((block) => isTaskHeading(block) || (block.kind === 'heading' && phaseIn(block.title) !== null));
   return (
-    !marksTasks && !boxesIn(blocks).some(isStatedTask) && !blocks.some((block) => block.kind !== 'text' && isStatedTask(block))
+    !marksTasks && !boxesIn(blocks).some(isExplicitTask) && !blocks.some((block) => block.kind !== 'text' && isExplicitTask(block))
   );
 }
 
@@ -43,13 +43,13 @@ export function addFileTask(
   const source = outline.frontMatter.replace(/^((?:assignee|reporter):[ \t]*)\[?(@[^\]'\n]*)\]?$/gm, "$1'$2'");
   const record = readYamlRecord(source, offset, diagnostics);
   if (record === null) return;
-  const lists = SHOWN.flatMap((name) => {
+  const lists = APPENDED_LISTS.flatMap((name) => {
     const entries = [record[name]].flat().filter((entry) => typeof entry === 'string');
     return entries.length === 0 ? [] : `## ${name[0]!.toUpperCase()}${name.slice(1)}\n\n- ${entries.join('\n- ')}`;
   });
   const body = outline.lines.join('\n').trim();
-  const fields: Field[] = Object.entries(record).filter(([name]) => !SHOWN.includes(name));
-  const steps = boxesIn(outline.blocks).map(({ title }) => marksOf(title).state);
+  const fields: Field[] = Object.entries(record).filter(([name]) => !APPENDED_LISTS.includes(name));
+  const steps = boxesIn(outline.blocks).map(({ title }) => parseMarkers(title).state);
   const isTicked = record['status'] === undefined && steps.length > 0 && steps.every((state) => state === 'done');
   const draft = reader.addFields([...fields, ['text', [body, ...lists].join('\n\n').trim()]], offset + 1);
   if (isDone || isTicked) draft.state = 'done';

@@ -14,9 +14,9 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   }
   // A task that does not run needs its id only as a dependency target. If that id is invalid or taken, it gets a derived one.
   for (const draft of ordered.filter(({ state }) => state !== 'open')) {
-    const own = new Diagnostics();
-    const id = givenId(draft, taken, own);
-    if (own.problems.length > 0)
+    const ignoredDiagnostics = new Diagnostics();
+    const id = givenId(draft, taken, ignoredDiagnostics);
+    if (ignoredDiagnostics.problems.length > 0)
       diagnostics.note(draft.line, 'its id is repeated or invalid, which is ignored because the task is not open');
     else if (id !== null) ids.set(draft, id);
   }
@@ -25,7 +25,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   ordered.forEach((draft, i) => {
     const given = ids.get(draft);
     if (given !== undefined && !others.has(given.toLowerCase())) return;
-    const slug = given ?? (slugOf(draft) || `task-${i + 1}`);
+    const slug = given ?? (titleSlug(draft) || `task-${i + 1}`);
     let id = slug;
     for (let n = next.get(slug) ?? 2; taken.has(id.toLowerCase()) || others.has(id.toLowerCase()); n++) {
       id = `${slug}-${n}`;
@@ -39,7 +39,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
 }
 
 /** Derives an id from the first words of the title, or returns '' if it has no ASCII letters or digits. */
-export function slugOf(draft: Draft): string {
+export function titleSlug(draft: Draft): string {
   const title = draft.slugSource ?? (typeof draft.fields.title === 'string' ? draft.fields.title : '');
   const words = title
     .slice(0, 200)
@@ -73,7 +73,7 @@ function givenId(draft: Draft, taken: Map<string, number>, diagnostics: Diagnost
   if (first !== undefined)
     diagnostics.problem(
       draft.line,
-      `the id \`${id}\` is used twice, first ${diagnostics.sources.length > 0 ? 'in' : 'on'} ${diagnostics.places([first])}`,
+      `the id \`${id}\` is used twice, first ${diagnostics.sources.length > 0 ? 'in' : 'on'} ${diagnostics.formatPlaces([first])}`,
       'change one of the two ids',
     );
   else taken.set(id.toLowerCase(), draft.line);

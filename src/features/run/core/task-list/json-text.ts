@@ -10,7 +10,7 @@ const CONTAINERS_MAX = 1_000_000;
 const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 
 /** Returns a problem if the text is too large or too deeply nested to parse, and otherwise null. */
-export function jsonExcess(text: string): TaskProblem | null {
+export function jsonSizeProblem(text: string): TaskProblem | null {
   let [depth, containers] = [0, 0];
   for (let i = 0; i < text.length; i++) {
     const char = text[i];
@@ -66,7 +66,7 @@ export function jsonError(text: string): TaskProblem {
       const wanted = { value: 'a value', key: 'a key in double quotes', colon: 'a colon', comma: after }[expected];
       return error(
         i,
-        `${nameOf(char)} where ${wanted} is expected`,
+        `${describeCharacter(char)} where ${wanted} is expected`,
         `fix the syntax on that line${expected === 'comma' ? ' or at the end of the line above' : ''}`,
       );
     }
@@ -120,7 +120,7 @@ function stringEnd(text: string, start: number): number {
   return text.length;
 }
 
-function nameOf(char: string): string {
+function describeCharacter(char: string): string {
   if (char === '\u00a0') return 'a no-break space';
   if (/[“”„‘’]/.test(char)) return `the typographic quote ${char}`;
   if (char === '`') return 'a backtick';

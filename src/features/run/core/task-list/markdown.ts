@@ -8,9 +8,9 @@ import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
 import { addFileTask, isOneTask } from './front-matter.ts';
-import { marksOf, sectionKind } from './markers.ts';
+import { parseMarkers, sectionKind } from './markers.ts';
 import { applyNumbering, isSubNumber, type Placed } from './numbering.ts';
-import { type Block, outdent, type Outline, outlineOf } from './outline.ts';
+import { type Block, outdent, type Outline, parseMarkdownOutline } from './outline.ts';
 import { orderPhases, phasesByLine } from './phases.ts';
 import { areLinesTasks, headingTasks, lineTasks } from './plain-forms.ts';
 import { RecordReader } from './records.ts';
@@ -44,19 +44,19 @@ export function readMarkdown(
   readAs: readonly TaskReading[],
   diagnostics: Diagnostics,
 ): Draft[] {
-  const outline = outlineOf(text, diagnostics);
+  const outline = parseMarkdownOutline(text, diagnostics);
   if (diagnostics.problems.length > 0) return [];
   const form = readAs.find((reading) => reading !== 'ordered' && reading !== 'unordered');
   if (form === undefined && isOneTask(outline)) {
     const reader = new RecordReader(diagnostics);
     addFileTask(outline, 0, false, reader, diagnostics);
-    const other = outline.blocks.some(holdsCheckbox) ? 'checkboxes' : 'bullets or --read-as headings';
+    const other = outline.blocks.some(containsCheckbox) ? 'checkboxes' : 'bullets or --read-as headings';
     diagnostics.note(0, `the front matter has a title, so the file is one task; to read a list from it, use --read-as ${other}`);
     return reader.finish();
   }
   if (outline.frontMatter !== '') diagnostics.note(1, 'front matter is not read', outline.frontMatter.split('\n').length + 1);
   const setsOrder = !readAs.includes('ordered') && !readAs.includes('unordered');
-  let isChecklist = form !== 'bullets' && form !== 'lines' && outline.blocks.some(holdsCheckbox);
+  let isChecklist = form !== 'bullets' && form !== 'lines' && outline.blocks.some(containsCheckbox);
   let blocks = isChecklist && form !== 'checkboxes' ? taskSections(outline, form === 'headings', diagnostics) : null;
   if (blocks === null && form === 'headings') isChecklist = false;
   const table = isChecklist || (form ?? 'checkboxes') !== 'checkboxes' ? null : markdownTable(outline, diagnostics);
@@ -91,8 +91,8 @@ function plainTasks(outline: Outline, form: TaskReading | undefined, isMarkdownF
   return [...blocks];
 }
 
-function holdsCheckbox(block: Block): boolean {
-  return block.kind === 'item' && (/^[ xX]?$/.test(marksOf(block.title).box ?? '?') || block.children.some(holdsCheckbox));
+function containsCheckbox(block: Block): boolean {
+  return block.kind === 'item' && (/^[ xX]?$/.test(parseMarkers(block.title).box ?? '?') || block.children.some(containsCheckbox));
 }
 
 class ListReader {
@@ -103,7 +103,7 @@ class ListReader {
   /** The prose blocks that were considered as a task's context, with their text. */
   readonly #used = new Map<Block, string>();
   #contextMax = CONTEXT_MAX;
-  #open = 0;
+  #openTasks = 0;
 
   constructor(outline: Outline, isChecklist: boolean, diagnostics: Diagnostics) {
     this.#outline = outline;
@@ -132,9 +132,9 @@ class ListReader {
       if (block.kind !== 'item') label = block;
       const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
       const kind = this.#isChecklist ? null : (labelKind ?? sectionKind(section.heading?.title ?? ''));
-      const isTask = block.kind === 'item' && (this.#isChecklist ? this.#holdsBox(block) : kind !== 'prose' || block.level > 0);
+      const isTask = block.kind === 'item' && (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
       if (!isTask) {
-        if (block.kind === 'item' && this.#isChecklist) this.#noteBoxless(block);
+        if (block.kind === 'item' && this.#isChecklist) this.#noteMissingCheckbox(block);
         else unread.push(block);
         if (block.kind !== 'item' || (pending.length > 0 && !hasTasks)) pending.push(block);
         continue;
@@ -148,15 +148,15 @@ class ListReader {
         heading === null || heading.title === '' ? [] : heading.title.slice(0, 500),
       );
       const prose = [...sections.flatMap(({ intro }) => intro.slice(0, 200)), ...lead.slice(-200)];
-      this.#item(block, { heading: section.heading, path, prose, isDone: kind === 'done' }, null);
+      this.#readItem(block, { heading: section.heading, path, prose, isDone: kind === 'done' }, null);
     }
     for (const block of unread) this.#noteUnread(block);
     return this.#placed;
   }
 
-  #item(block: Block, above: Surroundings, parent: Draft | null): void {
-    if (this.#open > 2 * TASKS_MAX) return; // the list will be rejected as too long anyway, even if half of these do not run
-    const marks = marksOf(block.title);
+  #readItem(block: Block, above: Surroundings, parent: Draft | null): void {
+    if (this.#openTasks > 2 * TASKS_MAX) return; // the list will be rejected as too long anyway, even if half of these do not run
+    const marks = parseMarkers(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
     const isLabel = this.#isChecklist ? marks.box === null : block.level === 0 && nested.length > 0 && /:\**$/.test(marks.title);
     if (isLabel) {
@@ -165,8 +165,8 @@ class ListReader {
       const inner = { ...above, path: [...above.path, marks.title.slice(0, 500)], prose: [...above.prose, ...prose], isDone };
       if (mentionsAttribute(marks.title)) this.#diagnostics.note(block.line, UNREAD_ATTRIBUTE);
       for (const child of nested) {
-        if (!this.#isChecklist || this.#holdsBox(child)) this.#item(child, inner, parent);
-        else this.#noteBoxless(child);
+        if (!this.#isChecklist || this.#containsBox(child)) this.#readItem(child, inner, parent);
+        else this.#noteMissingCheckbox(child);
       }
       for (const one of prose) this.#noteUnread(one);
       return;
@@ -185,10 +185,10 @@ class ListReader {
     if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
     if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
 
-    const candidates = nested.filter((child) => !this.#isChecklist || this.#holdsBox(child));
+    const candidates = nested.filter((child) => !this.#isChecklist || this.#containsBox(child));
     let subtasks: Block[] = [];
-    if (candidates.some((child) => this.#standsAlone(child, marks.title))) subtasks = candidates;
-    else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(holdsOpenBox);
+    if (candidates.some((child) => this.#isSubtask(child, marks.title))) subtasks = candidates;
+    else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(containsOpenBox);
     const head = { number: block.line, text: marks.title, isCode: false };
     const body = this.#body(block, subtasks);
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
@@ -199,7 +199,7 @@ class ListReader {
       this.#diagnostics,
       block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text',
     );
-    if (state === 'open') this.#open++;
+    if (state === 'open') this.#openTasks++;
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
     if (state === 'open') draft.context = this.#context(above);
@@ -213,23 +213,23 @@ class ListReader {
     });
     const inner = { ...above, path: [...above.path, String(draft.fields.title).slice(0, 500)] };
     const isDone = above.isDone || (state !== 'open' && !this.#isChecklist);
-    for (const child of subtasks) this.#item(child, { ...inner, isDone }, state === 'open' ? draft : null);
+    for (const child of subtasks) this.#readItem(child, { ...inner, isDone }, state === 'open' ? draft : null);
   }
 
   /**
    * Whether a nested item is a sub-task, because it has its own attributes or task number. Otherwise it is a step in its parent's
    * text.
    */
-  #standsAlone(block: Block, parentTitle: string): boolean {
+  #isSubtask(block: Block, parentTitle: string): boolean {
     if (block.kind !== 'item') return false;
-    const { box, title } = marksOf(block.title);
+    const { box, title } = parseMarkers(block.title);
     const below = block.children[0]?.kind === 'text' ? this.#lineAt(block.children[0].line) : '';
     const isOwn = (hasAttributes(title) && !title.startsWith('(')) || hasAttributes(below) || isSubNumber(title, parentTitle);
-    return (isOwn && (box !== null || !this.#isChecklist)) || block.children.some((child) => this.#standsAlone(child, title));
+    return (isOwn && (box !== null || !this.#isChecklist)) || block.children.some((child) => this.#isSubtask(child, title));
   }
 
-  #holdsBox(block: Block): boolean {
-    return block.kind === 'item' && (marksOf(block.title).box !== null || block.children.some((child) => this.#holdsBox(child)));
+  #containsBox(block: Block): boolean {
+    return block.kind === 'item' && (parseMarkers(block.title).box !== null || block.children.some((child) => this.#containsBox(child)));
   }
 
   /** Returns the lines of `block` after its first, without those of `subtasks`. */
@@ -280,7 +280,7 @@ class ListReader {
     }
   }
 
-  #noteBoxless(block: Block): void {
+  #noteMissingCheckbox(block: Block): void {
     this.#diagnostics.note(block.line, 'list items without a checkbox are not tasks', block.end);
   }
 
@@ -295,6 +295,6 @@ class ListReader {
   }
 }
 
-function holdsOpenBox(block: Block): boolean {
-  return block.kind === 'item' && (marksOf(block.title).box === ' ' || block.children.some(holdsOpenBox));
+function containsOpenBox(block: Block): boolean {
+  return block.kind === 'item' && (parseMarkers(block.title).box === ' ' || block.children.some(containsOpenBox));
 }

@@ -10,7 +10,7 @@ export interface Marked {
   readonly state: State;
 }
 
-export function marksOf(line: string): Marked {
+export function parseMarkers(line: string): Marked {
   const found = /^\[( {0,2}[xX]? {0,2}|.)\](?:(\\?\*)(?=\s)|(?![(:[]))\s*/.exec(line);
   const title = found === null ? line : line.slice(found[0].length);
   const box = found === null ? null : found[1]!.trim() || found[1]!.slice(0, 1);

@@ -22,8 +22,8 @@ const LABEL =
   /^\W{0,4}(?:(?:task|step|issue|ticket|story|feature) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
 const SEQUENCE = /^\W{0,6}(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)/i;
 
-const titleOf = (draft: Draft): string => String(draft.fields.title);
-const numberOf = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
+const draftTitle = (draft: Draft): string => String(draft.fields.title);
+const kiroNumber = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
 
 export function isSpecKit(title: string): boolean {
   return SPEC_KIT.test(title);
@@ -31,7 +31,7 @@ export function isSpecKit(title: string): boolean {
 
 /** Whether a nested item is numbered as a task of its own: `2.1` below `2.`, or `T005`. */
 export function isSubNumber(title: string, parentTitle: string): boolean {
-  return SPEC_KIT.test(title) || (numberOf(title)?.startsWith(`${numberOf(parentTitle)}.`) ?? false);
+  return SPEC_KIT.test(title) || (kiroNumber(title)?.startsWith(`${kiroNumber(parentTitle)}.`) ?? false);
 }
 
 export interface Layout {
@@ -49,20 +49,20 @@ export function applyNumbering(
 ): Draft[] {
   const drafts = placed.map(({ draft }) => draft);
   for (const draft of drafts) {
-    const label = numberOf(titleOf(draft)) ?? LABEL.exec(titleOf(draft))?.slice(1).find(Boolean);
+    const label = kiroNumber(draftTitle(draft)) ?? LABEL.exec(draftTitle(draft))?.slice(1).find(Boolean);
     if (label !== undefined) draft.aliases.push(label);
     if (draft.fields.given === false && draft.state === 'open')
       diagnostics.note(draft.line, 'optional (`[ ]*`): it runs, but no task waits for it and it does not affect the exit code');
   }
-  const share = (pattern: RegExp): number => drafts.filter((draft) => pattern.test(titleOf(draft))).length / drafts.length;
-  const statesOrder = drafts.some((draft) => draft.fields.needs !== undefined);
+  const fractionMatching = (pattern: RegExp): number => drafts.filter((draft) => pattern.test(draftTitle(draft))).length / drafts.length;
+  const hasExplicitNeeds = drafts.some((draft) => draft.fields.needs !== undefined);
   const open = placed.filter(({ draft }) => draft.state === 'open');
-  const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(titleOf(draft)));
+  const sequence = open.filter(({ draft, isHeading }) => isHeading && SEQUENCE.test(draftTitle(draft)));
   const hasSteps = isChecklist || sequence.some(({ draft }) => /^\W{0,8}step 1\b/im.test(String(draft.fields.text)));
   let order: string | null = null;
-  if (share(SPEC_KIT) >= 0.5) order = orderSpecKit(placed, diagnostics);
-  else if (isChecklist && drafts.length > 1 && share(KIRO) > 0.5) order = orderKiro(drafts, statesOrder, diagnostics);
-  else if (hasSteps && !statesOrder && sequence.length > 1) {
+  if (fractionMatching(SPEC_KIT) >= 0.5) order = orderSpecKit(placed, diagnostics);
+  else if (isChecklist && drafts.length > 1 && fractionMatching(KIRO) > 0.5) order = orderKiro(drafts, hasExplicitNeeds, diagnostics);
+  else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
     orderInSequence(drafts);
     order = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
   }
@@ -70,7 +70,7 @@ export function applyNumbering(
   if (order !== null) diagnostics.note(0, order);
   if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, phases, diagnostics)) return drafts;
   const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
-  if (order === null && isNumbered && !statesOrder && drafts.every(({ dependsOn }) => dependsOn.length === 0))
+  if (order === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0))
     diagnostics.note(
       0,
       'numbered items run in parallel; to make one wait for item 1, add `(needs: 1)`, or use --read-as ordered',
@@ -83,13 +83,13 @@ export function applyNumbering(
  * for the user.
  */
 function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): string {
-  const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(titleOf(draft))).map(({ section }) => section));
+  const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(draftTitle(draft))).map(({ section }) => section));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
   let previous: Draft[] = [];
   let current: Draft[] = [];
   let parallelIn: number | null = null;
   for (const { draft, section } of placed) {
-    const id = SPEC_KIT.exec(titleOf(draft))?.[1];
+    const id = SPEC_KIT.exec(draftTitle(draft))?.[1];
     if (id !== undefined) draft.fields.id ??= id;
     if (draft.state !== 'open' || parents.has(draft)) continue;
     if (!phases.has(section)) {
@@ -97,7 +97,7 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
       diagnostics.note(draft.line, 'in a section without Spec Kit task numbers; left out');
       continue;
     }
-    const isParallel = titleOf(draft).includes('[P]');
+    const isParallel = draftTitle(draft).includes('[P]');
     if (!isParallel || parallelIn !== section) [previous, current] = [current, []];
     parallelIn = isParallel ? section : null;
     draft.after = previous;
@@ -106,21 +106,21 @@ function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): stri
   return 'read as a Spec Kit list: tasks run in the order written, and neighbours marked [P] in parallel';
 }
 
-function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: Diagnostics): string {
+function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnostics: Diagnostics): string {
   // Sub-tasks are nested in some files and follow their parent at the same level in others.
   const byNumber = new Map<string, Draft>();
   const children = new Map<Draft, Draft[]>();
   for (const draft of drafts) {
-    const number = numberOf(titleOf(draft));
+    const number = kiroNumber(draftTitle(draft));
     const parent = draft.parent ?? byNumber.get(number?.replace(/\.?\d+$/, '') ?? '');
     if (number !== null) byNumber.set(number, draft);
     if (parent?.state !== 'open') continue;
-    if (draft.parent === null) draft.context = `${draft.context}\n\nSub-task of: ${titleOf(parent)}`.trim();
+    if (draft.parent === null) draft.context = `${draft.context}\n\nSub-task of: ${draftTitle(parent)}`.trim();
     draft.parent = parent;
     if (!children.has(parent)) children.set(parent, []);
     children.get(parent)!.push(draft);
   }
-  for (const [parent, own] of children) {
+  for (const [parent, subtasks] of children) {
     const hasOwnSteps =
       String(parent.fields.text)
         .replace(/^.*Requirements:.*$/gm, '')
@@ -128,17 +128,17 @@ function orderKiro(drafts: readonly Draft[], statesOrder: boolean, diagnostics: 
     // It has checks, so it stays a task and runs after its sub-tasks.
     if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue;
     parent.hasOwnWork = false;
-    if (!hasOwnSteps && own.some((child) => child.fields.given !== false)) continue;
+    if (!hasOwnSteps && subtasks.some((child) => child.fields.given !== false)) continue;
     // Run the parent's own steps first, because the sub-tasks, mostly tests, build on them.
-    for (const child of own) child.parent = parent.parent;
-    parent.fields.text = `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${own.map(titleOf).join('; ')}`.trim();
+    for (const child of subtasks) child.parent = parent.parent;
+    parent.fields.text = `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();
     children.delete(parent);
   }
-  if (statesOrder) return 'the file uses `needs`, so task numbers do not set the order';
+  if (hasExplicitNeeds) return 'the file uses `needs`, so task numbers do not set the order';
   let previous: Draft[] = [];
   for (const draft of drafts) {
     if (draft.state !== 'open' || children.has(draft)) continue;
-    if (/^[\d.\s*]+(?:final )?checkpoint\s*(?:$|[-–—:])/i.test(titleOf(draft)) && draft.fields.checks === undefined) {
+    if (/^[\d.\s*]+(?:final )?checkpoint\s*(?:$|[-–—:])/i.test(draftTitle(draft)) && draft.fields.checks === undefined) {
       draft.state = 'done';
       diagnostics.note(draft.line, 'a checkpoint changes no file and the checks run after every task; counted as done');
       continue;

@@ -39,19 +39,19 @@ const TOO_DEEP = /^(?:[ \t]{0,8}(?:>|[-*+][ \t]|\d{1,9}[.)][ \t])){100}/;
 /** Control and format characters, except for the tab and the joiner and tag characters of emoji. */
 const INVISIBLE = /(?!\t|\u200d|[\u{e0020}-\u{e007f}])[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
-export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
+export function parseMarkdownOutline(text: string, diagnostics: Diagnostics): Outline {
   const { frontMatter, body } = splitFrontMatter(text);
-  const refused = (line: number, what: string, todo: string): Outline => {
+  const reject = (line: number, what: string, todo: string): Outline => {
     diagnostics.problem(line, what, todo);
     return { lines: [], blocks: [], code: new Set(), frontMatter };
   };
   const given = body.split('\n');
-  if (given.length > LINES_MAX) return refused(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
+  if (given.length > LINES_MAX) return reject(0, `the file has more than ${LINES_MAX} lines`, 'split it into several runs');
   if (given.filter((line) => ITEM_START.test(line) || line.startsWith('#')).length > RECORDS_MAX)
-    return refused(0, `the file has more than ${RECORDS_MAX} list items and headings`, 'split it into several runs');
+    return reject(0, `the file has more than ${RECORDS_MAX} list items and headings`, 'split it into several runs');
   const source = given.map(withVisibleStart);
-  const deep = deepLine(source, ITEM_START);
-  if (deep > 0) return refused(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
+  const deep = firstTooDeepLine(source, ITEM_START);
+  if (deep > 0) return reject(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
   lengthenOuterFences(source);
   const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
   const lines = withoutComments(source, code, diagnostics).map((line, i) => (code.has(i + 1) ? line : withStandardMarker(line)));
@@ -59,7 +59,7 @@ export function outlineOf(text: string, diagnostics: Diagnostics): Outline {
 }
 
 /** Returns the number of the first line that is nested too deeply, by markers or by indentation, or 0 if there is none. */
-export function deepLine(lines: readonly string[], indentation: RegExp): number {
+export function firstTooDeepLine(lines: readonly string[], indentation: RegExp): number {
   const indents: number[] = [];
   const isDeep = (line: string): boolean => {
     const indent = indentation.exec(line)?.[0].length;
@@ -70,7 +70,7 @@ export function deepLine(lines: readonly string[], indentation: RegExp): number 
   return lines.findIndex(isDeep) + 1;
 }
 
-export function indentOf(line: string): number {
+export function indentWidth(line: string): number {
   return /^[ \t]*/.exec(line)![0].replaceAll('\t', '    ').length;
 }
 
@@ -98,7 +98,7 @@ export function splitFrontMatter(text: string): { frontMatter: string; body: str
   };
 }
 
-function documentOf(lines: readonly string[]): Node {
+function parseBlocks(lines: readonly string[]): Node {
   // Only blocks are needed. Inline parsing takes most of the time, and quadratic time on some texts.
   return Object.assign(new Parser(), { processInlines: () => {} }).parse(lines.join('\n'));
 }
@@ -128,7 +128,7 @@ function lengthenOuterFences(lines: string[]): void {
 
 function fencedLines(lines: readonly string[]): Set<number> {
   const found = new Set<number>();
-  const walker = documentOf(lines).walker();
+  const walker = parseBlocks(lines).walker();
   for (let step = walker.next(); step !== null; step = walker.next()) {
     const { node } = step;
     if (node.type !== 'code_block' || node.info === null) continue;
@@ -182,14 +182,14 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
     const own = lines.slice(from - 1, to);
     const hidden = depth < DEPTH_MAX ? own.findIndex((line) => CHECKLIST_LINE.test(line)) : -1;
     if (hidden < 0) return [block('text', from, to)];
-    const indent = indentOf(own[hidden]!);
-    const rest = own.slice(hidden).map((line) => ' '.repeat(Math.max(0, indentOf(line) - indent)) + line.trimStart());
+    const indent = indentWidth(own[hidden]!);
+    const rest = own.slice(hidden).map((line) => ' '.repeat(Math.max(0, indentWidth(line) - indent)) + line.trimStart());
     return [...text(from, from + hidden - 1, depth), ...parse(rest, offset + from + hidden - 1, depth + 1)];
   };
 
   const convert = (node: Node, depth: number): Block[] => {
     const [[from, column], [to]] = node.sourcepos;
-    if (node.type === 'list') return childrenOf(node).flatMap((item) => convert(item, depth));
+    if (node.type === 'list') return childNodes(node).flatMap((item) => convert(item, depth));
     if (node.type === 'thematic_break') return [];
     if (node.type === 'block_quote' || depth >= DEPTH_MAX) return [block('text', from, to)];
     if (node.type === 'code_block' && node.info !== null) return [block('code', from, to)];
@@ -201,7 +201,7 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
       return [...text(from, start - 1, depth), block('heading', start, to, { title: title.trim(), level: node.level })];
     }
     if (node.type !== 'item') return text(from, to, depth);
-    const children = childrenOf(node).flatMap((child) =>
+    const children = childNodes(node).flatMap((child) =>
       child.sourcepos[0][0] === from && child.type !== 'list'
         ? text(from + 1, child.sourcepos[1][0], depth + 1)
         : convert(child, depth + 1),
@@ -212,10 +212,10 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
 
   // Nest blocks by indentation, because people often indent by two spaces below `1.`, where CommonMark requires three.
   const blocks: Block[] = [];
-  for (const next of childrenOf(documentOf(lines)).flatMap((node) => convert(node, startDepth))) {
+  for (const next of childNodes(parseBlocks(lines)).flatMap((node) => convert(node, startDepth))) {
     const last = blocks.at(-1);
     const deeper =
-      last?.kind === 'item' ? indentOf(lines[next.line - offset - 1]!) - indentOf(lines[last.line - offset - 1]!) : 0;
+      last?.kind === 'item' ? indentWidth(lines[next.line - offset - 1]!) - indentWidth(lines[last.line - offset - 1]!) : 0;
     if (last !== undefined && deeper >= (next.kind === 'item' ? 2 : 1)) {
       last.children.push(next);
       last.end = next.end;
@@ -224,7 +224,7 @@ function parse(lines: readonly string[], offset: number, startDepth: number): Bl
   return blocks;
 }
 
-function childrenOf(node: Node): Node[] {
+function childNodes(node: Node): Node[] {
   const children: Node[] = [];
   for (let child = node.firstChild; child !== null; child = child.next) children.push(child);
   return children;

@@ -3,7 +3,7 @@
  * tasks that it waits for, and `given: false` marks an optional task, for which nothing waits.
  */
 import { type Diagnostics, type Draft, NEEDS_MAX } from './draft.ts';
-import { marksOf } from './markers.ts';
+import { parseMarkers } from './markers.ts';
 import type { Block } from './outline.ts';
 
 /** A phase number. `Phase 2.1` is [2, 1], and so is `Week 1` within `Phase 2`. */
@@ -19,9 +19,9 @@ const PHASE = new RegExp(
 const SEPARATED = /^[*_]{0,2}\s{0,3}(?:$|[:：.(–—-])/;
 
 /** Returns the phase that a heading or label names, or null. */
-export function phaseIn(title: string, mustStandApart = false): Phase | null {
+export function phaseIn(title: string, needsSeparator = false): Phase | null {
   const found = PHASE.exec(title);
-  if (found === null || (mustStandApart && !SEPARATED.test(title.slice(found[0].length)))) return null;
+  if (found === null || (needsSeparator && !SEPARATED.test(title.slice(found[0].length)))) return null;
   const [, digits, suffix, word, chinese] = found;
   const letter = (one: string): number => Number.parseInt(one, 36) - 9;
   if (digits !== undefined) return [...digits.split('.').map(Number), ...(suffix === undefined ? [] : [letter(suffix)])];
@@ -35,7 +35,7 @@ export function phaseIn(title: string, mustStandApart = false): Phase | null {
 export function phasesByLine(blocks: readonly Block[], lines: readonly string[]): Map<number, Phase> {
   const phases = new Map<number, Phase>();
   const mark = (block: Block, above: Phase): void => {
-    const own = block.kind === 'item' ? phaseIn(marksOf(block.title).title, block.level === 0) : null;
+    const own = block.kind === 'item' ? phaseIn(parseMarkers(block.title).title, block.level === 0) : null;
     const phase = own === null ? above : [...above, ...own];
     if (phase.length > 0) for (let line = block.line; line <= block.end; line++) phases.set(line, phase);
     if (own === null) for (const child of block.children) mark(child, phase);
@@ -80,10 +80,10 @@ export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number
   return true;
 }
 
-function groupBy<Key>(drafts: readonly Draft[], keyOf: (draft: Draft) => Key): Map<Key, Draft[]> {
+function groupBy<Key>(drafts: readonly Draft[], getKey: (draft: Draft) => Key): Map<Key, Draft[]> {
   const groups = new Map<Key, Draft[]>();
   for (const draft of drafts) {
-    const key = keyOf(draft);
+    const key = getKey(draft);
     if (!groups.has(key)) groups.set(key, []);
     groups.get(key)!.push(draft);
   }

@@ -5,8 +5,8 @@
 import { type Diagnostics, EXAMPLE } from './draft.ts';
 import { hasOpenAttributes } from './attributes.ts';
 import { hasAttributes, WRAP_COLUMN_MIN } from './entry.ts';
-import { marksOf, sectionKind } from './markers.ts';
-import { type Block, indentOf, type Outline } from './outline.ts';
+import { parseMarkers, sectionKind } from './markers.ts';
+import { type Block, indentWidth, type Outline } from './outline.ts';
 
 const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
 
@@ -16,7 +16,7 @@ const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
  */
 export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   const headings = blocks.filter((block) => block.kind === 'heading');
-  const marked = headings.filter(({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || marksOf(title).box !== null);
+  const marked = headings.filter(({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || parseMarkers(title).box !== null);
   const named = headings.filter(({ title }) => title !== '' && sectionKind(title) === null);
   const level = marked.length > 0 ? marked.reduce((least, one) => Math.min(least, one.level), 6) : taskLevel(blocks, named);
   const onlyLabelled = marked.some(({ title }) => TASK_LABEL.test(title));
@@ -121,7 +121,7 @@ export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, d
       }
       const above = lines[line - 2] ?? '';
       const isWrapped = above.length >= WRAP_COLUMN_MIN && /^\p{Ll}/u.test(text) && /^\p{Lu}/u.test(last?.title ?? '');
-      const isIndented = last !== undefined && indentOf(text) > indentOf(lines[last.line - 1]!) + 1;
+      const isIndented = last !== undefined && indentWidth(text) > indentWidth(lines[last.line - 1]!) + 1;
       if (last?.kind === 'item' && (isWrapped || isIndented || /^\s*\(/.test(text) || hasOpenAttributes(above))) {
         if (isWrapped)
           diagnostics.note(line, 'read as the continuation of the line above; start it with a capital if it is a task');

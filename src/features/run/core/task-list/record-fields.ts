@@ -4,7 +4,7 @@
  */
 
 /**
- * The field names for each meaning, in order of precedence and spelled as `normalised` returns them. `own` lists Skein's
+ * The field names for each meaning, in order of precedence and spelled as `normalizeFieldName` returns them. `own` lists Skein's
  * attributes.
  */
 const NAMES = {
@@ -33,10 +33,10 @@ const MEANINGS = new Map(
 );
 
 /** Normalizes a field name, so that `Issue key`, `issue_key` and `issueKey` are the same. */
-export function normalised(name: string): string {
+export function normalizeFieldName(name: string): string {
   return name.trim() === '#' ? 'number' : name.toLowerCase().replace(/[^\p{L}\d]+/gu, '');
 }
 
-export function meaningOf(name: string): { readonly meaning: Meaning; readonly rank: number } | undefined {
-  return MEANINGS.get(normalised(name));
+export function fieldMeaning(name: string): { readonly meaning: Meaning; readonly rank: number } | undefined {
+  return MEANINGS.get(normalizeFieldName(name));
 }

@@ -18,7 +18,7 @@ import {
   TASKS_MAX,
 } from './draft.ts';
 import { readMessage } from './entry.ts';
-import { type Meaning, meaningOf, normalised } from './record-fields.ts';
+import { type Meaning, fieldMeaning, normalizeFieldName } from './record-fields.ts';
 import { referencesIn } from './references.ts';
 import { resembles, suggestion } from './spelling.ts';
 import { stateNamed } from './status.ts';
@@ -28,7 +28,7 @@ export type Field = readonly [name: string, value: unknown];
 
 const KEYS: readonly string[] = [...ATTRIBUTES, 'title', 'text', 'given'];
 /** A misspelling of one of these keys is an error. Any other unknown field only gets a note. */
-const GUARDED: readonly string[] = [
+const SPELL_CHECKED_KEYS: readonly string[] = [
   'title',
   'needs',
   'claims',
@@ -69,7 +69,7 @@ export class RecordReader {
   addValue(value: unknown, line: number): Draft | null {
     if (this.isFull) return null;
     if (typeof value === 'string') return this.#add(readMessage(value.trim(), line, this.#diagnostics));
-    if (isRecord(value)) return this.addFields(fieldsOf(value), line);
+    if (isRecord(value)) return this.addFields(flattenFields(value), line);
     const shown = Array.isArray(value) ? 'a list' : String(value);
     this.#diagnostics.problem(line, `a task is ${shown}`, 'write text, or keys such as `title:`');
     return null;
@@ -77,21 +77,21 @@ export class RecordReader {
 
   addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
     const all = this.#byMeaning(given, line);
-    const of = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
+    const fieldsWith = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
     const fields: Fields = {};
-    for (const [name, value] of of('own')) {
-      const key = normalised(name) as Key;
+    for (const [name, value] of fieldsWith('own')) {
+      const key = normalizeFieldName(name) as Key;
       if (key in fields) this.#diagnostics.problem(line, `\`${key}\` is given twice`, 'keep one of them');
       fields[key] = value;
     }
-    const [title, ...subtitles] = of('title');
-    const url = of('url').find(([, value]) => typeof value === 'string')?.[1] as string | undefined;
-    const texts = [...subtitles, ...of('text')];
-    fields.text = textOf(texts, url);
+    const [title, ...subtitles] = fieldsWith('title');
+    const url = fieldsWith('url').find(([, value]) => typeof value === 'string')?.[1] as string | undefined;
+    const texts = [...subtitles, ...fieldsWith('text')];
+    fields.text = joinTextFields(texts, url);
     fields.title = title?.[1] ?? (texts[0]?.[0] === 'text' ? undefined : firstLine(texts[0]?.[1]));
     if (title === undefined && fields.title !== undefined)
       this.#diagnostics.note(line, 'no title; the first line of its description is used');
-    const ids = of('id').map(([, value]) => value);
+    const ids = fieldsWith('id').map(([, value]) => value);
     fields.id = ids[0] ?? /\/(?:issues|pull)\/(\d+)$/.exec(url ?? '')?.[1];
     if (typeof fields.id === 'string') fields.id = fields.id.trim().replace(/^#(?=\d)/, '');
     // Task Master numbers sub-tasks from 1 within each task.
@@ -100,12 +100,12 @@ export class RecordReader {
 
     const draft = newDraft(line, fields);
     for (const id of ids.slice(1)) draft.aliases.push(scalarText(id));
-    for (const [, value] of of('dependsOn')) this.#addDependencies(draft, value);
-    for (const [, value] of of('blocks')) for (const one of referencesOf(value)) draft.blocks.push(one);
-    for (const [, value] of of('parent').slice(0, 1)) this.#links.push([draft, nameOf(value)]);
-    for (const [, value] of of('subIssues')) for (const { name } of referencesOf(value)) this.#links.push([name, draft]);
-    if (of('type').some(([, value]) => nameOf(value).toLowerCase() === 'epic')) this.#epics.add(draft);
-    draft.state = parent === null || parent.state === 'open' ? this.#stateOf(of, draft) : parent.state;
+    for (const [, value] of fieldsWith('dependsOn')) this.#addDependencies(draft, value);
+    for (const [, value] of fieldsWith('blocks')) for (const one of toReferences(value)) draft.blocks.push(one);
+    for (const [, value] of fieldsWith('parent').slice(0, 1)) this.#links.push([draft, referenceName(value)]);
+    for (const [, value] of fieldsWith('subIssues')) for (const { name } of toReferences(value)) this.#links.push([name, draft]);
+    if (fieldsWith('type').some(([, value]) => referenceName(value).toLowerCase() === 'epic')) this.#epics.add(draft);
+    draft.state = parent === null || parent.state === 'open' ? this.#readState(fieldsWith, draft) : parent.state;
     this.#add(draft);
     if (parent !== null) this.#links.push([draft, parent]);
 
@@ -113,9 +113,9 @@ export class RecordReader {
     // Anyone can open an issue, so attributes in its text are not applied: they could add a command or waive a review.
     if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one)))
       this.#diagnostics.note(line, 'attributes within a title or description are not applied; give them as fields or columns');
-    if (texts.some(([name]) => name !== 'text') || of('id').some(([name]) => name !== 'id'))
+    if (texts.some(([name]) => name !== 'text') || fieldsWith('id').some(([name]) => name !== 'id'))
       for (const reference of referencesIn(prose)) draft.dependsOn.push(reference);
-    for (const [name, value] of of('subtasks')) this.#addSubtasks(draft, name, value, depth);
+    for (const [name, value] of fieldsWith('subtasks')) this.#addSubtasks(draft, name, value, depth);
     return draft;
   }
 
@@ -169,10 +169,10 @@ export class RecordReader {
   /** Groups the non-empty fields by meaning, in order of precedence. */
   #byMeaning(given: readonly Field[], line: number): Map<Meaning, Field[]> {
     const all = new Map<Meaning, Field[]>();
-    for (const field of given.toSorted(([a], [b]) => (meaningOf(a)?.rank ?? 0) - (meaningOf(b)?.rank ?? 0))) {
+    for (const field of given.toSorted(([a], [b]) => (fieldMeaning(a)?.rank ?? 0) - (fieldMeaning(b)?.rank ?? 0))) {
       const [name, value] = field;
-      const meaning = meaningOf(name)?.meaning;
-      if (meaning === undefined && (name === '__proto__' || resembles(normalised(name), GUARDED)))
+      const meaning = fieldMeaning(name)?.meaning;
+      if (meaning === undefined && (name === '__proto__' || resembles(normalizeFieldName(name), SPELL_CHECKED_KEYS)))
         this.#diagnostics.problem(line, `unknown key \`${clip(name)}\``, suggestion(name, KEYS));
       else if (value === null || value === '' || (Array.isArray(value) && value.length === 0)) continue;
       else if (meaning === undefined) this.skip(name);
@@ -184,12 +184,12 @@ export class RecordReader {
 
   /** Adds dependencies. Beads lists every kind of relation under `dependencies`, each with a type. */
   #addDependencies(draft: Draft, value: unknown): void {
-    for (const one of listOf(value)) {
+    for (const one of toList(value)) {
       const type = isRecord(one) ? (one['dependency_type'] ?? ('depends_on_id' in one ? one['type'] : null)) : null;
-      if (type === 'parent-child') this.#links.push([draft, nameOf(one)]);
+      if (type === 'parent-child') this.#links.push([draft, referenceName(one)]);
       else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for')
-        draft.dependsOn.push(referenceOf(one));
-      else if (type === 'conditional-blocks') draft.dependsOn.push({ name: `a failure of ${nameOf(one)}`, state: 'postponed' });
+        draft.dependsOn.push(toReference(one));
+      else if (type === 'conditional-blocks') draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
       else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
     }
   }
@@ -202,7 +202,7 @@ export class RecordReader {
     for (const [i, one] of (value as unknown[]).entries()) {
       if (this.isFull) return;
       const line = this.#entryLines.get(value)?.[i] ?? parent.line;
-      if (isRecord(one)) siblings.push(this.addFields(fieldsOf(one), line, parent, depth + 1));
+      if (isRecord(one)) siblings.push(this.addFields(flattenFields(one), line, parent, depth + 1));
       else {
         const step = readMessage(scalarText(one).trim(), line, this.#diagnostics);
         step.state = parent.state;
@@ -228,15 +228,15 @@ export class RecordReader {
       this.#diagnostics.note(parent.line, `all its sub-tasks have the id \`${clip(id)}\`, so they are numbered by position`);
   }
 
-  #stateOf(of: (meaning: Meaning) => Field[], draft: Draft): State {
-    const words = of('status').map(([, value]) => nameOf(value));
+  #readState(fieldsWith: (meaning: Meaning) => Field[], draft: Draft): State {
+    const words = fieldsWith('status').map(([, value]) => referenceName(value));
     const named = words.map(stateNamed);
-    const isSet = ([, value]: Field): boolean => stateNamed(nameOf(value)) !== 'open' && nameOf(value) !== '0';
+    const isSet = ([, value]: Field): boolean => stateNamed(referenceName(value)) !== 'open' && referenceName(value) !== '0';
     if (named.includes('cancelled')) return 'cancelled';
     if (named.includes('done')) return 'done';
-    if (of('cancelledFlag').some(isSet)) return 'cancelled';
+    if (fieldsWith('cancelledFlag').some(isSet)) return 'cancelled';
     // A reopened issue may keep the date on which it was closed.
-    if (!named.includes('open') && of('doneFlag').some(isSet)) return 'done';
+    if (!named.includes('open') && fieldsWith('doneFlag').some(isSet)) return 'done';
     const hasBlockers = draft.dependsOn.length > 0 || draft.fields.needs !== undefined;
     const waiting = named.findIndex((state) => state === 'postponed' || (state === 'blocked' && !hasBlockers));
     if (waiting >= 0) {
@@ -250,7 +250,7 @@ export class RecordReader {
 }
 
 /** Flattens a record into fields. Jira's API nests everything but the key under `fields`, and Ralph's `passes` means done. */
-function fieldsOf(record: Record<string, unknown>): Field[] {
+function flattenFields(record: Record<string, unknown>): Field[] {
   return Object.entries(record).flatMap(([name, value]): Field[] =>
     name === 'fields' && isRecord(value)
       ? Object.entries(value)
@@ -259,7 +259,7 @@ function fieldsOf(record: Record<string, unknown>): Field[] {
 }
 
 /** Joins the text fields. The first is used as it is, and the others follow with their names as labels. */
-function textOf(texts: readonly Field[], url: string | undefined): unknown {
+function joinTextFields(texts: readonly Field[], url: string | undefined): unknown {
   if (url === undefined && texts.length === 1 && texts[0]![0] === 'text') return texts[0]![1];
   const sections = texts.map(([name, value], i) => {
     const items = Array.isArray(value) && value.every(isScalar) ? value.map((one) => `- ${one}`).join('\n') : null;
@@ -286,7 +286,7 @@ function scalarText(value: unknown): string {
 }
 
 /** Returns a scalar as text, or the identifying field of an object that a tracker gives in its place. */
-function nameOf(value: unknown): string {
+function referenceName(value: unknown): string {
   if (!isRecord(value))
     return scalarText(value)
       .trim()
@@ -295,7 +295,7 @@ function nameOf(value: unknown): string {
   return found === undefined ? '' : scalarText(value[found]);
 }
 
-function listOf(value: unknown): unknown[] {
+function toList(value: unknown): unknown[] {
   if (typeof value === 'string') {
     const names = value.split(/[,;\n]/).flatMap((one) => splitIds(one));
     return names.filter((one) => !/^\s*(?:none|n\/a|[-–—])?\s*$/i.test(one));
@@ -304,13 +304,13 @@ function listOf(value: unknown): unknown[] {
   return Array.isArray(list) ? list : [list];
 }
 
-function referenceOf(value: unknown): Reference {
-  const state = isRecord(value) ? stateNamed(nameOf(value['state'] ?? value['status'])) : null;
-  return { name: nameOf(value), ...(state === null ? {} : { state: state === 'blocked' ? 'open' : state }) };
+function toReference(value: unknown): Reference {
+  const state = isRecord(value) ? stateNamed(referenceName(value['state'] ?? value['status'])) : null;
+  return { name: referenceName(value), ...(state === null ? {} : { state: state === 'blocked' ? 'open' : state }) };
 }
 
-function referencesOf(value: unknown): Reference[] {
-  return listOf(value).map(referenceOf);
+function toReferences(value: unknown): Reference[] {
+  return toList(value).map(toReference);
 }
 
 /** Splits text at spaces only if it consists of ids: `ENG-1 ENG-2` is two ids, but `Set up CI` is one title. */

@@ -5,10 +5,10 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { lineage, resolveNeeds } from './dependencies.ts';
-import { directoryOf } from './directory.ts';
+import { readTaskDirectory } from './directory.ts';
 import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
-import { assignIds, slugOf } from './ids.ts';
-import { specOf } from './task-spec.ts';
+import { assignIds, titleSlug } from './ids.ts';
+import { buildTaskSpec } from './task-spec.ts';
 
 /** The fields that a sub-task inherits from its parent, unless it sets them itself. */
 const INHERITED = ['claims', 'agent', 'allow', 'capabilities', 'directory'] as const;
@@ -17,7 +17,7 @@ const INHERITED = ['claims', 'agent', 'allow', 'capabilities', 'directory'] as c
  * Returns the specs of the open tasks. `outside` has the ids of the run's other tasks, on which these may depend, and `reserved`
  * the ids that these must not reuse.
  */
-export function settle(
+export function finalizeDrafts(
   drafts: readonly Draft[],
   outside: readonly string[],
   diagnostics: Diagnostics,
@@ -35,19 +35,19 @@ export function settle(
   if (done > 0) diagnostics.note(0, done === drafts.length ? `all ${done} tasks are done` : `${done} done, left out`);
   for (const { state, line } of drafts) if (state === 'cancelled') diagnostics.note(line, 'cancelled; left out');
   // Inherited claims (the paths that a task may change) stay relative to the directory of the task that declares them.
-  const claimants = new Map(
+  const claimOwners = new Map(
     open.map((draft) => [draft, lineage(draft).find(({ fields }) => fields.claims !== undefined) ?? draft]),
   );
   for (const draft of open)
     for (const above of lineage(draft).slice(1)) for (const key of INHERITED) draft.fields[key] ??= above.fields[key];
-  const placeOf = (draft: Draft): string => ((draft.fields.directory ?? '') === '' ? directory : directoryOf(draft, diagnostics));
+  const taskDirectory = (draft: Draft): string => ((draft.fields.directory ?? '') === '' ? directory : readTaskDirectory(draft, diagnostics));
   const ids = assignIds(drafts, reserved, diagnostics);
   const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
   const stable = hasStableIds ? stableIds(ids) : new Map<string, string>();
   const final = (id: string): string => stable.get(id) ?? id;
   return [...resolved].map(([draft, needs]) => {
-    const place = { directory: placeOf(draft), claimsFrom: placeOf(claimants.get(draft)!) };
-    return specOf(draft, { id: final(ids.get(draft)!), needs: needs.map(final), ...place }, diagnostics);
+    const place = { directory: taskDirectory(draft), claimsFrom: taskDirectory(claimOwners.get(draft)!) };
+    return buildTaskSpec(draft, { id: final(ids.get(draft)!), needs: needs.map(final), ...place }, diagnostics);
   });
 }
 
@@ -61,7 +61,7 @@ function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
       .map(([draft, id]) => {
         const titles = JSON.stringify(lineage(draft).map(({ fields }) => fields.title));
         repeats.set(titles, (repeats.get(titles) ?? 0) + 1);
-        return [id, `${slugOf(draft) || 'task'}-${sha256Hex(`${titles} ${repeats.get(titles)}`).slice(0, 6)}`];
+        return [id, `${titleSlug(draft) || 'task'}-${sha256Hex(`${titles} ${repeats.get(titles)}`).slice(0, 6)}`];
       }),
   );
 }

@@ -1,7 +1,7 @@
 /** Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the fields. */
 import { clip, type Diagnostics, type Draft } from './draft.ts';
 import type { Outline } from './outline.ts';
-import { meaningOf, normalised } from './record-fields.ts';
+import { fieldMeaning, normalizeFieldName } from './record-fields.ts';
 import { type Field, RecordReader } from './records.ts';
 
 export interface Row {
@@ -14,13 +14,13 @@ const PREAMBLE_ROWS_MAX = 20; // an export may have a title and filters above it
 
 /** Whether these cells are a header row, with a column from which a title can be taken. */
 export function isHeader(cells: readonly string[]): boolean {
-  return cells.some((cell) => meaningOf(cell)?.meaning === 'title' || normalised(cell) === 'description');
+  return cells.some((cell) => fieldMeaning(cell)?.meaning === 'title' || normalizeFieldName(cell) === 'description');
 }
 
 export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[] {
   const rows = all.filter(({ cells }) => cells.some((cell) => cell.trim() !== ''));
-  const known = ({ cells }: Row): number => (isHeader(cells) ? cells.filter((cell) => meaningOf(cell) !== undefined).length : 0);
-  const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(known);
+  const countKnownColumns = ({ cells }: Row): number => (isHeader(cells) ? cells.filter((cell) => fieldMeaning(cell) !== undefined).length : 0);
+  const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
   const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
   const header = rows[at]?.cells.map((cell) => cell.trim());
   if (header === undefined) {
@@ -49,7 +49,7 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
     header.forEach((name, i) => {
       // Exports put an apostrophe before text that a spreadsheet would take for a formula.
       const value = (cells[i] ?? '').trim().replace(/^'(?=[-+=@>])/, '');
-      const key = normalised(name);
+      const key = normalizeFieldName(name);
       // Skip a bare number in an Estimate column, which means story points and not a duration.
       if (key === 'estimate' && value !== '' && !/\d\s*(?:ms|s|min|m|h|d)$/i.test(value)) reader.skip(name);
       else if (key === 'checks') fields.push([name, value.split('\n').filter((one) => one.trim() !== '')]);
@@ -70,23 +70,23 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
  * tables.
  */
 export function markdownTable({ blocks, lines }: Outline, diagnostics: Diagnostics): Row[] | null {
-  const cellsOf = (line: number): string[] =>
+  const splitCells = (line: number): string[] =>
     (lines[line - 1] ?? '')
       .trim()
       .replace(/^\||(?<!\\)\|$/g, '')
       .split(/(?<!\\)\|/)
       .map((cell) => cell.replaceAll('\\|', '|').trim());
   const tables = blocks.filter(({ kind, line, end }) => {
-    const header = kind === 'text' && end > line + 1 ? cellsOf(line) : [];
-    const namesTasks = header.some((cell) => /^(?:task|title|summary)/.test(normalised(cell))) && isHeader(header);
-    return namesTasks && header.length > 1 && cellsOf(line + 1).every((cell) => /^:?-+:?$/.test(cell));
+    const header = kind === 'text' && end > line + 1 ? splitCells(line) : [];
+    const namesTasks = header.some((cell) => /^(?:task|title|summary)/.test(normalizeFieldName(cell))) && isHeader(header);
+    return namesTasks && header.length > 1 && splitCells(line + 1).every((cell) => /^:?-+:?$/.test(cell));
   });
   if (tables.length === 0) return null;
-  const header = cellsOf(tables[0]!.line);
-  const same = new Set(tables.filter(({ line }) => cellsOf(line).join('|') === header.join('|')));
+  const header = splitCells(tables[0]!.line);
+  const same = new Set(tables.filter(({ line }) => splitCells(line).join('|') === header.join('|')));
   const rows: Row[] = [{ line: tables[0]!.line, cells: header }];
   for (const block of blocks) {
-    if (same.has(block)) for (let line = block.line + 2; line <= block.end; line++) rows.push({ line, cells: cellsOf(line) });
+    if (same.has(block)) for (let line = block.line + 2; line <= block.end; line++) rows.push({ line, cells: splitCells(line) });
     else if (block.kind !== 'heading') diagnostics.note(block.line, 'outside the table of tasks; left out', block.end);
   }
   return rows;

@@ -24,10 +24,10 @@ import { readMessage } from './entry.ts';
 import { addFileTask, hasTitle } from './front-matter.ts';
 import { lineAt } from './json-text.ts';
 import { readMarkdown } from './markdown.ts';
-import { outlineOf, splitFrontMatter } from './outline.ts';
+import { parseMarkdownOutline, splitFrontMatter } from './outline.ts';
 import { orderInSequence } from './phases.ts';
 import { RecordReader } from './records.ts';
-import { settle } from './settle.ts';
+import { finalizeDrafts } from './settle.ts';
 import { stateNamed } from './status.ts';
 import { isHeader, readTable, type Row } from './table.ts';
 
@@ -79,16 +79,16 @@ export function parseTasks(
 ): ParsedTasks {
   const diagnostics = new Diagnostics();
   const tooLong = (max: number): ParsedTasks =>
-    refused(0, `the file has ${text.length} characters, more than ${max}`, 'split it into several runs');
+    parseFailure(0, `the file has ${text.length} characters, more than ${max}`, 'split it into several runs');
   if (text.length > EXPORT_MAX) return tooLong(EXPORT_MAX);
-  const clean = unfenced(cleaned(text));
-  const format = formatOf(clean, fileName);
+  const clean = stripCodeFence(normalizeText(text));
+  const format = detectFormat(clean, fileName);
   if (text.length > FILE_MAX && format !== 'json' && format !== 'jsonl' && format !== 'csv') return tooLong(FILE_MAX);
-  if (clean.trim() === '') return refused(1, 'the file is empty', EXAMPLE);
+  if (clean.trim() === '') return parseFailure(1, 'the file is empty', EXAMPLE);
   const forms = FORMS.filter((form) => options.readAs?.includes(form));
   if (forms.length > 0 && format !== 'markdown' && format !== 'text')
-    return refused(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
-  return settled(() => read(clean, format, readCsv, options.readAs ?? [], diagnostics), otherIds, options, diagnostics);
+    return parseFailure(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
+  return draftsToTasks(() => read(clean, format, readCsv, options.readAs ?? [], diagnostics), otherIds, options, diagnostics);
 }
 
 /**
@@ -108,7 +108,7 @@ export function parseFolder(
 ): ParsedTasks {
   const form = FORMS.find((one) => options.readAs?.includes(one));
   if (form !== undefined)
-    return refused(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
+    return parseFailure(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
   const diagnostics = new Diagnostics();
   const readAll = (): Draft[] => {
     const reader = new RecordReader(diagnostics);
@@ -116,15 +116,15 @@ export function parseFolder(
     for (const { name, text, isCompleted } of files) {
       if (reader.isFull) break;
       diagnostics.sources.push({ name, offset });
-      const clean = cleaned(text);
+      const clean = normalizeText(text);
       // Discard this file's notes, because Backlog.md marks its sections with comments. Problems in a finished task are discarded
       // too.
-      const own = new Diagnostics();
+      const fileDiagnostics = new Diagnostics();
       const { frontMatter } = splitFrontMatter(clean);
       const isDone = isCompleted || stateNamed(/^status:(.*)/m.exec(frontMatter)?.[1] ?? '') === 'done';
-      const outline = isDone ? { frontMatter, lines: [], blocks: [], code: new Set<number>() } : outlineOf(clean, own);
-      if (!isDone) for (const { line, what, todo } of own.problems) diagnostics.problem(offset + (line || 1), what, todo);
-      if (hasTitle(outline)) addFileTask(outline, offset, isDone, reader, isDone ? own : diagnostics);
+      const outline = isDone ? { frontMatter, lines: [], blocks: [], code: new Set<number>() } : parseMarkdownOutline(clean, fileDiagnostics);
+      if (!isDone) for (const { line, what, todo } of fileDiagnostics.problems) diagnostics.problem(offset + (line || 1), what, todo);
+      if (hasTitle(outline)) addFileTask(outline, offset, isDone, reader, isDone ? fileDiagnostics : diagnostics);
       else if (!isDone) diagnostics.note(offset + 1, 'no front matter with a `title`; left out');
       offset += lineAt(clean, clean.length);
     }
@@ -141,36 +141,36 @@ export function parseFolder(
       );
     return drafts;
   };
-  return settled(readAll, otherIds, options, diagnostics);
+  return draftsToTasks(readAll, otherIds, options, diagnostics);
 }
 
-function settled(
-  drafted: () => Draft[],
+function draftsToTasks(
+  readDrafts: () => Draft[],
   otherIds: readonly string[],
   options: ReadOptions,
   diagnostics: Diagnostics,
 ): ParsedTasks {
   const { readAs = [], directory } = options;
   const unknown = readAs.find((one) => !READINGS.includes(one));
-  if (unknown !== undefined) return refused(0, `\`${clip(unknown)}\` is not a reading`, `use one of ${READINGS.join(', ')}`);
-  const rivals = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
-  if (rivals !== undefined) return refused(0, `--read-as names both ${rivals[0]} and ${rivals[1]}`, 'keep one of them');
+  if (unknown !== undefined) return parseFailure(0, `\`${clip(unknown)}\` is not a reading`, `use one of ${READINGS.join(', ')}`);
+  const conflicting = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
+  if (conflicting !== undefined) return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
   try {
-    const drafts = drafted();
+    const drafts = readDrafts();
     if (readAs.includes('ordered')) orderInSequence(drafts);
     if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
-    return resultOf(settle(drafts, otherIds, diagnostics, [], directory, options.hasStableIds), diagnostics, 'line');
+    return toParsedTasks(finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options.hasStableIds), diagnostics, 'line');
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
-    return refused(0, `the file is nested too deeply: ${clip(error.message)}`, 'flatten it');
+    return parseFailure(0, `the file is nested too deeply: ${clip(error.message)}`, 'flatten it');
   }
 }
 
-function refused(line: number, what: string, todo: string): ParsedTasks {
+function parseFailure(line: number, what: string, todo: string): ParsedTasks {
   return { ok: false, problems: [{ line, what, todo }] };
 }
 
-function cleaned(text: string): string {
+function normalizeText(text: string): string {
   return withoutEscapes(text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n'));
 }
 
@@ -191,7 +191,7 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
     diagnostics.problem(i + 1, 'the message is empty', "describe the task: -m 'fix #12'");
     return [];
   });
-  return resultOf(settle(drafts, otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
+  return toParsedTasks(finalizeDrafts(drafts, otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
 }
 
 /**
@@ -200,10 +200,10 @@ export function tasksFromMessages(texts: readonly string[], otherIds: readonly s
  */
 export function taskFromFields(fields: Fields, otherIds: readonly string[], directory = ''): ParsedTasks {
   const diagnostics = new Diagnostics();
-  return resultOf(settle([newDraft(0, fields)], otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
+  return toParsedTasks(finalizeDrafts([newDraft(0, fields)], otherIds, diagnostics, otherIds, directory), diagnostics, 'message');
 }
 
-function resultOf(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: 'line' | 'message'): ParsedTasks {
+function toParsedTasks(tasks: work.TaskSpec[], diagnostics: Diagnostics, unit: 'line' | 'message'): ParsedTasks {
   const problems = diagnostics.problems.map((problem) => ({ ...problem, ...diagnostics.locate(problem.line) }));
   return problems.length > 0 ? { ok: false, problems } : { ok: true, tasks, notes: diagnostics.notes(unit) };
 }
@@ -219,7 +219,7 @@ function read(
   if (format === 'json') return readJson(text, diagnostics);
   if (format === 'jsonl') return readJsonLines(text, diagnostics);
   if (format !== 'csv') return readMarkdown(text, format === 'markdown', readAs, diagnostics);
-  const rows = readCsv?.(text, delimiterOf(text, HEADER_LINES_MAX) ?? ',');
+  const rows = readCsv?.(text, detectDelimiter(text, HEADER_LINES_MAX) ?? ',');
   if (Array.isArray(rows)) return readTable(rows, diagnostics);
   const { line, what, todo } = rows ?? { line: 0, what: 'no CSV reader was given', todo: 'pass one to parseTasks' };
   diagnostics.problem(line, what, todo);
@@ -227,7 +227,7 @@ function read(
 }
 
 /** Unwraps a text that is a single code block, as a list copied from a chat often is. Line numbers are preserved. */
-function unfenced(text: string): string {
+function stripCodeFence(text: string): string {
   const whole = text.trim();
   const start = whole.indexOf('\n');
   const end = whole.length - 4;
@@ -235,20 +235,20 @@ function unfenced(text: string): string {
   return text.slice(0, text.indexOf('```')) + whole.slice(start, end);
 }
 
-function formatOf(text: string, fileName: string): Format {
+function detectFormat(text: string, fileName: string): Format {
   const known = EXTENSIONS.get(/\.([a-z0-9]{1,10})$/i.exec(fileName)?.[1]?.toLowerCase() ?? '');
   if (known !== undefined) return known;
   const start = text.trimStart();
   if (start.startsWith('{')) return 'json';
   if (start.startsWith('[') && /^(?:[{"[]|\]\s*$)/.test(start.slice(1).trimStart())) return 'json';
-  if (!start.startsWith('|') && (/^sep=.\n/.test(start) || delimiterOf(start, 1) !== null)) return 'csv';
+  if (!start.startsWith('|') && (/^sep=.\n/.test(start) || detectDelimiter(start, 1) !== null)) return 'csv';
   const isYaml =
     /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|capabilities|directory|summary|name|description)\s*:)/m;
   return isYaml.test(text) && !/^\s{0,40}[-*+] \[[ xX]\] /m.test(text) ? 'yaml' : 'text';
 }
 
 /** Returns the delimiter that splits one of the first lines into a header row of several columns, or null. */
-function delimiterOf(text: string, linesMax: number): string | null {
+function detectDelimiter(text: string, linesMax: number): string | null {
   for (const line of text.split('\n', linesMax)) {
     const splits = DELIMITERS.map((delimiter) => ({ delimiter, cells: line.split(delimiter) }));
     const found = splits.find(

@@ -4,7 +4,7 @@
  */
 import type { Diagnostics, State } from './draft.ts';
 import { hasAttributes } from './entry.ts';
-import { marksOf, sectionKind } from './markers.ts';
+import { parseMarkers, sectionKind } from './markers.ts';
 import { isSpecKit } from './numbering.ts';
 import type { Block, Outline } from './outline.ts';
 import { phaseIn } from './phases.ts';
@@ -15,7 +15,7 @@ const LABEL =
 const CRITERIA =
   /^[^\p{L}]{0,8}(?:(?:acceptance|success|exit|done|completion) criteria|acceptance|definition of done|done when)\b[^\p{L}]*$/iu;
 /** Matches sections whose checkboxes are for a reviewer to tick, and are not tasks. */
-const ASIDE =
+const NON_TASK_SECTION =
   /criteria|acceptance|definition of done|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)/i;
 const STATUS = /^[\s*_>-]{0,8}status[*_]{0,2}:[*_\s]{0,4}([^(,;]{1,40})/i;
 const BOXES: Readonly<Record<State, string>> = { open: ' ', done: 'x', cancelled: 'x', postponed: '-' };
@@ -27,19 +27,19 @@ interface Section {
 }
 
 export function isTaskHeading({ kind, title }: Block): boolean {
-  return kind === 'heading' && LABEL.test(marksOf(title).title);
+  return kind === 'heading' && LABEL.test(parseMarkers(title).title);
 }
 
 /** Returns the checkbox items among these blocks, at any depth. */
 export function boxesIn(blocks: readonly Block[]): Block[] {
   return blocks.flatMap((block) =>
-    block.kind !== 'item' ? [] : [...(marksOf(block.title).box === null ? [] : [block]), ...boxesIn(block.children)],
+    block.kind !== 'item' ? [] : [...(parseMarkers(block.title).box === null ? [] : [block]), ...boxesIn(block.children)],
   );
 }
 
 /** Whether a checkbox is a task wherever it appears, because it has attributes or a Spec Kit number such as `T001`. */
-export function isStatedTask({ title }: Block): boolean {
-  return hasAttributes(title) || isSpecKit(marksOf(title).title);
+export function isExplicitTask({ title }: Block): boolean {
+  return hasAttributes(title) || isSpecKit(parseMarkers(title).title);
 }
 
 /**
@@ -48,23 +48,23 @@ export function isStatedTask({ title }: Block): boolean {
  */
 export function taskSections(outline: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   // If there are task headings, a heading such as "Step 1" is part of a task or groups several, and is not a task itself.
-  const tasks = sectionsOf(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
-  const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : sectionsOf(outline.blocks, isTaskHeading);
-  const sections = labelled.length > 0 ? labelled : withCriteria(outline);
+  const tasks = findSections(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
+  const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : findSections(outline.blocks, isTaskHeading);
+  const sections = labelled.length > 0 ? labelled : sectionsWithCriteria(outline);
   const inside = new Set(sections.flatMap(({ blocks }) => blocks));
   const steps = boxesIn([...inside]);
-  const asides = asidesOf(outline, inside, sections);
+  const asides = findNonTaskCheckboxes(outline, inside, sections);
   const others = outline.blocks.filter((block) => !inside.has(block) && !asides.has(block) && boxesIn([block]).length > 0);
-  if (sections.length === 0 || (!isForced && (steps.some(isStatedTask) || (steps.length === 0 && others.length > 0)))) {
+  if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || (steps.length === 0 && others.length > 0)))) {
     const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
     for (const { heading } of sections) diagnostics.note(heading.line, hint);
     if (sections.length === 0 && !isForced) noteCriteria(outline, diagnostics);
     return null;
   }
 
-  const items = new Map(sections.map((section) => [section.heading, itemOf(section, outline.lines)]));
+  const items = new Map(sections.map((section) => [section.heading, sectionToItem(section, outline.lines)]));
   const first = outline.blocks.findIndex((block) => items.has(block) || block === others[0]);
-  const ancestors = ancestorsOf(outline.blocks, first);
+  const ancestors = enclosingHeadings(outline.blocks, first);
   const reading =
     'the heading is read as one task, and its checkboxes as steps; to run each checkbox as a task, use --read-as checkboxes';
   for (const { line } of items.keys()) diagnostics.note(line, reading);
@@ -80,7 +80,7 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
 }
 
 /** Returns the outermost headings that `isChosen` accepts, with their content. */
-function sectionsOf(blocks: readonly Block[], isChosen: (heading: Block) => boolean): Section[] {
+function findSections(blocks: readonly Block[], isChosen: (heading: Block) => boolean): Section[] {
   const sections: Section[] = [];
   let open: Section | null = null;
   for (const block of blocks) {
@@ -92,7 +92,7 @@ function sectionsOf(blocks: readonly Block[], isChosen: (heading: Block) => bool
 }
 
 /** Maps each checklist of acceptance criteria to the heading that it belongs to. */
-function criteriaOf({ blocks, lines }: Outline): Map<Block, Block | undefined> {
+function findCriteria({ blocks, lines }: Outline): Map<Block, Block | undefined> {
   const found = new Map<Block, Block | undefined>();
   const above: Block[] = [];
   let isCriteria = false;
@@ -109,16 +109,16 @@ function criteriaOf({ blocks, lines }: Outline): Map<Block, Block | undefined> {
 }
 
 /** Returns the sections that have acceptance criteria, except for phases and whole plans, which are not tasks. */
-function withCriteria(outline: Outline): Section[] {
-  const criteria = criteriaOf(outline);
+function sectionsWithCriteria(outline: Outline): Section[] {
+  const criteria = findCriteria(outline);
   if (criteria.size === 0) return [];
   const owners = new Set(criteria.values());
   for (const heading of owners)
     if (heading === undefined || phaseIn(heading.title) !== null || sectionKind(heading.title) !== null) owners.delete(heading);
-  for (const { heading, blocks } of sectionsOf(outline.blocks, (one) => owners.has(one)))
+  for (const { heading, blocks } of findSections(outline.blocks, (one) => owners.has(one)))
     if (blocks.some((block) => block.kind === 'heading' && (owners.has(block) || phaseIn(block.title) !== null)))
       owners.delete(heading);
-  const sections = sectionsOf(outline.blocks, (heading) => owners.has(heading));
+  const sections = findSections(outline.blocks, (heading) => owners.has(heading));
   const hasOnlyCriteria = outline.blocks.every((block) => criteria.has(block) || boxesIn([block]).length === 0);
   return sections.length > 1 || hasOnlyCriteria ? sections : [];
 }
@@ -126,32 +126,32 @@ function withCriteria(outline: Outline): Section[] {
 function noteCriteria(outline: Outline, diagnostics: Diagnostics): void {
   const note =
     'acceptance criteria are read as tasks; remove their checkboxes, or label the heading of their task: `## Task 1: ...`';
-  for (const block of criteriaOf(outline).keys()) if (marksOf(block.title).state === 'open') diagnostics.note(block.line, note);
+  for (const block of findCriteria(outline).keys()) if (parseMarkers(block.title).state === 'open') diagnostics.note(block.line, note);
 }
 
 /** Returns the checkboxes outside the task sections that are not work, such as a table of contents or a reviewer's checklist. */
-function asidesOf({ blocks, lines }: Outline, inside: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
-  const labelOf = (title: string): string | undefined => LABEL.exec(marksOf(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
-  const labels = new Set(sections.map(({ heading }) => labelOf(heading.title) ?? ''));
+function findNonTaskCheckboxes({ blocks, lines }: Outline, inside: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
+  const taskLabel = (title: string): string | undefined => LABEL.exec(parseMarkers(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
+  const labels = new Set(sections.map(({ heading }) => taskLabel(heading.title) ?? ''));
   const asides = new Set<Block>();
   let [heading, label] = ['', ''];
   for (const block of sections.length === 0 ? [] : blocks) {
     if (block.kind === 'heading') [heading, label] = [block.level > 1 && phaseIn(block.title) === null ? block.title : '', ''];
     else if (block.kind === 'text') label = lines[block.end - 1]!.slice(0, 100);
     const boxes = inside.has(block) ? [] : boxesIn([block]);
-    if (boxes.length === 0 || boxes.some(isStatedTask)) continue;
-    if (ASIDE.test(heading) || CRITERIA.test(label) || boxes.every(({ title }) => labels.has(labelOf(title) ?? '?')))
+    if (boxes.length === 0 || boxes.some(isExplicitTask)) continue;
+    if (NON_TASK_SECTION.test(heading) || CRITERIA.test(label) || boxes.every(({ title }) => labels.has(taskLabel(title) ?? '?')))
       asides.add(block);
   }
   return asides;
 }
 
-function itemOf({ heading, blocks }: Section, lines: readonly string[]): Block {
+function sectionToItem({ heading, blocks }: Section, lines: readonly string[]): Block {
   const end = blocks.at(-1)?.end ?? heading.end;
-  const marks = marksOf(heading.title);
+  const marks = parseMarkers(heading.title);
   const status = lines.slice(heading.end, Math.min(end, heading.end + 8)).flatMap((line) => STATUS.exec(line)?.[1] ?? []);
   const named = stateNamed(status[0] ?? /(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '');
-  const steps = boxesIn(blocks).map(({ title }) => marksOf(title).state);
+  const steps = boxesIn(blocks).map(({ title }) => parseMarkers(title).state);
   let state = marks.state;
   if (state === 'open' && (named === 'done' || (named === 'cancelled' && status.length > 0))) state = named;
   else if (state === 'open' && status.length > 0 && named === 'postponed') state = named;
@@ -161,7 +161,7 @@ function itemOf({ heading, blocks }: Section, lines: readonly string[]): Block {
 }
 
 /** Returns the headings whose sections contain the block at `index`. */
-function ancestorsOf(blocks: readonly Block[], index: number): Set<Block> {
+function enclosingHeadings(blocks: readonly Block[], index: number): Set<Block> {
   const found = new Set<Block>();
   let level = blocks[index]!.level || Infinity;
   for (const block of blocks.slice(0, index).toReversed()) {

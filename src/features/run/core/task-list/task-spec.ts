@@ -28,11 +28,11 @@ interface Resolved {
   readonly claimsFrom: string;
 }
 
-export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resolved, diagnostics: Diagnostics): work.TaskSpec {
+export function buildTaskSpec(draft: Draft, { id, needs, directory, claimsFrom }: Resolved, diagnostics: Diagnostics): work.TaskSpec {
   const { line, fields } = draft;
   const name = `task \`${id}\``;
-  const title = textOf(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
-  let text = textOf(fields.text, 'text', line, diagnostics);
+  const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();
+  let text = readTextField(fields.text, 'text', line, diagnostics);
   if (title === '') diagnostics.problem(line, `${name} has no title`, 'describe the task in `title`');
   const wholeTitle = title.length > TITLE_MAX ? title : '';
   let context = withoutControls(draft.context);
@@ -45,7 +45,7 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
   text = [wholeTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
   if (text.length > TEXT_MAX)
     diagnostics.problem(line, `${name} has ${text.length} characters of text`, `keep it below ${TEXT_MAX}, or point to a file`);
-  const claims = listOf(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
+  const claims = readListField(fields.claims, 'claims', line, diagnostics).map((claim) => claimFromTop(claim, claimsFrom));
   for (const claim of claims) {
     const glob = compileGlob(claim);
     const todo = `write paths relative to ${claimsFrom || 'the repository root'}, such as src/parser/**`;
@@ -55,9 +55,9 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
   }
   if (fields.given !== undefined && typeof fields.given !== 'boolean')
     diagnostics.problem(line, `\`given\` of ${name} is neither true nor false`, 'leave it out');
-  const checks = listOf(fields.checks, 'checks', line, diagnostics).map((command) => checkFromTop(command, directory));
-  const allow = allowOf(fields.allow, line, diagnostics);
-  const capabilities = capabilitiesOf(fields.capabilities, line, diagnostics);
+  const checks = readListField(fields.checks, 'checks', line, diagnostics).map((command) => checkFromTop(command, directory));
+  const allow = readAllowField(fields.allow, line, diagnostics);
+  const capabilities = readCapabilities(fields.capabilities, line, diagnostics);
   return {
     id,
     title: wholeTitle === '' ? title : `${title.slice(0, TITLE_MAX - 3)}...`,
@@ -65,12 +65,12 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
     needs,
     claims,
     // Validated again, because the added `cd` counts towards the limit.
-    checks: directory === '' ? checks : listOf(checks, 'checks', line, diagnostics),
-    agent: nameOf(fields.agent, 'agent', line, diagnostics),
-    estimate: estimateOf(fields.estimate, line, diagnostics),
+    checks: directory === '' ? checks : readListField(checks, 'checks', line, diagnostics),
+    agent: readNameField(fields.agent, 'agent', line, diagnostics),
+    estimate: readEstimate(fields.estimate, line, diagnostics),
     given: fields.given !== false,
     ...work.WITHOUT_GOAL,
-    mends: nameOf(fields.repairs, 'repairs', line, diagnostics),
+    mends: readNameField(fields.repairs, 'repairs', line, diagnostics),
     ...(allow.length === 0 ? {} : { allow }),
     ...(capabilities.length === 0 ? {} : { capabilities }),
     ...(directory === '' ? {} : { directory }),
@@ -78,7 +78,7 @@ export function specOf(draft: Draft, { id, needs, directory, claimsFrom }: Resol
 }
 
 /** Reads a single value or a list. Except for `checks`, a string is also split at commas. */
-export function listOf(value: unknown, key: keyof typeof LIST_BOUNDS, line: number, diagnostics: Diagnostics): string[] {
+export function readListField(value: unknown, key: keyof typeof LIST_BOUNDS, line: number, diagnostics: Diagnostics): string[] {
   if (value === undefined || value === null) return [];
   const [countMax, lengthMax] = LIST_BOUNDS[key];
   const raw =
@@ -99,7 +99,7 @@ export function listOf(value: unknown, key: keyof typeof LIST_BOUNDS, line: numb
   return found.filter((entry) => entry !== '');
 }
 
-function textOf(value: unknown, key: Key, line: number, diagnostics: Diagnostics): string {
+function readTextField(value: unknown, key: Key, line: number, diagnostics: Diagnostics): string {
   if (value === undefined || value === null) return '';
   if (typeof value === 'string') return withoutControls(value);
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
@@ -107,8 +107,8 @@ function textOf(value: unknown, key: Key, line: number, diagnostics: Diagnostics
   return '';
 }
 
-function nameOf(value: unknown, key: 'agent' | 'repairs', line: number, diagnostics: Diagnostics): string | null {
-  const name = unquote(textOf(value, key, line, diagnostics));
+function readNameField(value: unknown, key: 'agent' | 'repairs', line: number, diagnostics: Diagnostics): string | null {
+  const name = unquote(readTextField(value, key, line, diagnostics));
   if (name.length > NAME_MAX) {
     const todo = `use the name of ${key === 'agent' ? 'an agent' : 'a check'} of this run`;
     diagnostics.problem(line, `\`${key}\` has ${name.length} characters, at most ${NAME_MAX}`, todo);
@@ -116,9 +116,9 @@ function nameOf(value: unknown, key: 'agent' | 'repairs', line: number, diagnost
   return name === '' ? null : name;
 }
 
-function allowOf(value: unknown, line: number, diagnostics: Diagnostics): ReviewKind[] {
+function readAllowField(value: unknown, line: number, diagnostics: Diagnostics): ReviewKind[] {
   const kinds = new Set<ReviewKind>();
-  for (const word of listOf(value, 'allow', line, diagnostics)) {
+  for (const word of readListField(value, 'allow', line, diagnostics)) {
     const kind = REVIEW_KINDS.find((one) => one === word.toLowerCase());
     if (kind !== undefined) kinds.add(kind);
     else diagnostics.problem(line, `unknown \`allow\` kind \`${clip(word)}\``, suggestion(word, REVIEW_KINDS, 'kinds'));
@@ -126,8 +126,8 @@ function allowOf(value: unknown, line: number, diagnostics: Diagnostics): Review
   return [...kinds];
 }
 
-function capabilitiesOf(value: unknown, line: number, diagnostics: Diagnostics): string[] {
-  const names = [...new Set(listOf(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()))];
+function readCapabilities(value: unknown, line: number, diagnostics: Diagnostics): string[] {
+  const names = [...new Set(readListField(value, 'capabilities', line, diagnostics).map((word) => word.toLowerCase()))];
   for (const name of names.filter((one) => !CAPABILITY.test(one)))
     diagnostics.problem(
       line,
@@ -142,7 +142,7 @@ const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, m
 /**
  * Parses a duration such as `90s`, `5m` or `1h30m` into milliseconds. A numeric value in YAML or JSON is taken as milliseconds.
  */
-function estimateOf(value: unknown, line: number, diagnostics: Diagnostics): number {
+function readEstimate(value: unknown, line: number, diagnostics: Diagnostics): number {
   if (value === undefined || value === null || value === '') return 0;
   let total = 0;
   if (typeof value === 'number') total = value;

@@ -4,8 +4,8 @@
  */
 import { Lexer, type YAMLError } from 'yaml';
 import { clip, NESTING_MAX, type TaskProblem, TASKS_MAX } from './draft.ts';
-import { deepLine } from './outline.ts';
-import { meaningOf } from './record-fields.ts';
+import { firstTooDeepLine } from './outline.ts';
+import { fieldMeaning } from './record-fields.ts';
 import { stateNamed } from './status.ts';
 
 const VALUES_MAX = 25 * TASKS_MAX;
@@ -13,9 +13,9 @@ const VALUES_MAX = 25 * TASKS_MAX;
 /**
  * Returns a problem if the text is too deep or too long, and otherwise null. The parser recurses, and takes seconds per megabyte.
  */
-export function yamlExcess(text: string): TaskProblem | null {
+export function yamlSizeProblem(text: string): TaskProblem | null {
   const lines = text.split('\n');
-  const deep = deepLine(lines, /^[ \t]*(?=\S)/) || deepFlowLine(text);
+  const deep = firstTooDeepLine(lines, /^[ \t]*(?=\S)/) || deepFlowLine(text);
   if (deep > 0) return { line: deep, what: `YAML is nested too deeply: more than ${NESTING_MAX} levels`, todo: 'flatten it' };
   const split = 'split the file into several runs';
   const values = lines.reduce(
@@ -38,7 +38,7 @@ function excessTask(text: string, lines: readonly string[]): number | null {
   const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
   const mayClose = (line: string): boolean => {
     const [, key = '', value = ''] = /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
-    const isState = key === 'passes' || /^status$|Flag$/.test(meaningOf(key)?.meaning ?? '');
+    const isState = key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? '');
     return (isState && stateNamed(value) !== 'open') || /^[ -]{1,40}(?:[{*]|<<)/.test(line);
   };
   const closed = entries.length > TASKS_MAX ? lines.filter(mayClose).length : 0;

@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { astGrep, covers, fixed, readRules } from './ast-grep.ts';
+import { loadAstGrep, ruleAppliesTo, applyFix, readRules } from './ast-grep.ts';
 import type { CodemodJob } from './job.ts';
-import { transform } from './jscodeshift.ts';
+import { runJscodeshift } from './jscodeshift.ts';
 
 const TIMEOUT_MS = 300_000;
 
@@ -24,20 +24,20 @@ if (failed !== null) {
 /** Returns an error message, or null on success. */
 async function apply(job: CodemodJob): Promise<string | null> {
   if (job.kind === 'jscodeshift')
-    return transform(
+    return runJscodeshift(
       process.cwd(),
       job.file.startsWith('codemod-') ? join(shared, job.file) : join(process.cwd(), job.file),
       job.files,
       TIMEOUT_MS,
     );
-  const api = await astGrep();
+  const api = await loadAstGrep();
   if (api === null) return '@ast-grep/napi is not installed';
   const file = await readRules(await readFile(join(shared, job.file), 'utf8'), null);
   if (!file.ok) return file.why;
   for (const path of job.files) {
     let text = await readFile(path, 'utf8');
     for (const rule of file.rules)
-      if (covers(rule, path) && job.before[path]?.[rule.id] !== undefined) text = fixed(api, rule, text);
+      if (ruleAppliesTo(rule, path) && job.before[path]?.[rule.id] !== undefined) text = applyFix(api, rule, text);
     await writeFile(path, text);
   }
   return null;

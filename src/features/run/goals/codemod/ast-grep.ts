@@ -40,10 +40,10 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
     if (value === null || typeof value !== 'object' || typeof value.rule !== 'object') continue;
     const name = typeof value.id === 'string' ? value.id : `rule ${rules.length + 1}`;
     if (id !== null && name !== id) continue;
-    const asked = typeof value.language === 'string' ? value.language.toLowerCase() : '';
-    const language = LANGUAGES[asked];
+    const requestedLanguage = typeof value.language === 'string' ? value.language.toLowerCase() : '';
+    const language = LANGUAGES[requestedLanguage];
     if (language === undefined)
-      notes.push(`${name}: language '${asked}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`);
+      notes.push(`${name}: language '${requestedLanguage}' is not supported (use JavaScript, TypeScript, Tsx, Css or Html)`);
     else if (value.fix === undefined) notes.push(`${name}: the rule has no fix to apply`);
     else if (typeof value.fix !== 'string')
       notes.push(`${name}: only a string fix is supported; run ast-grep directly for other fixes`);
@@ -51,7 +51,7 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
       rules.push({
         id: name,
         message: typeof value.message === 'string' ? value.message : '',
-        language: asked,
+        language: requestedLanguage,
         fix: value.fix.replace(/\n$/, ''),
         config: {
           rule: value.rule as NapiConfig['rule'],
@@ -68,29 +68,29 @@ export async function readRules(text: string, id: string | null): Promise<RuleFi
   return { ok: true, rules, notes };
 }
 
-export async function astGrep(): Promise<Api | null> {
+export async function loadAstGrep(): Promise<Api | null> {
   return import('@ast-grep/napi').then(
     (module) => module,
     () => null,
   );
 }
 
-export function covers(rule: Rule, path: string): boolean {
+export function ruleAppliesTo(rule: Rule, path: string): boolean {
   return LANGUAGES[rule.language]![1].test(path);
 }
 
 /** Returns the 1-based line of each match. Nested matches are omitted, because a fix replaces the outer one. */
-export function matchesOf(api: Api, rule: Rule, text: string): number[] {
-  return outermost(parsed(api, rule, text).findAll(rule.config)).map((node) => node.range().start.line + 1);
+export function matchingLines(api: Api, rule: Rule, text: string): number[] {
+  return outermost(parseSource(api, rule, text).findAll(rule.config)).map((node) => node.range().start.line + 1);
 }
 
-export function fixed(api: Api, rule: Rule, text: string): string {
-  const root = parsed(api, rule, text);
-  const edits = outermost(root.findAll(rule.config)).map((node) => node.replace(spelled(rule.fix, node, text)));
+export function applyFix(api: Api, rule: Rule, text: string): string {
+  const root = parseSource(api, rule, text);
+  const edits = outermost(root.findAll(rule.config)).map((node) => node.replace(expandFixTemplate(rule.fix, node, text)));
   return edits.length === 0 ? text : root.commitEdits(edits);
 }
 
-function parsed(api: Api, rule: Rule, text: string): SgNode {
+function parseSource(api: Api, rule: Rule, text: string): SgNode {
   return api.parse(LANGUAGES[rule.language]![0], text).root();
 }
 
@@ -104,7 +104,7 @@ function outermost(nodes: readonly SgNode[]): SgNode[] {
 }
 
 /** Expands `$A` and `$$$ARGS` in a fix template, and indents its continuation lines like the match. */
-function spelled(fix: string, node: SgNode, text: string): string {
+function expandFixTemplate(fix: string, node: SgNode, text: string): string {
   const { line, column } = node.range().start;
   const indent = /^\s*/.exec(text.split('\n')[line]!.slice(0, column))![0];
   return fix
@@ -113,16 +113,16 @@ function spelled(fix: string, node: SgNode, text: string): string {
       if (one !== undefined) return node.getMatch(one)?.text() ?? node.getTransformed(one) ?? '';
       const nodes = node.getMultipleMatches(many!);
       if (nodes.length === 0) return '';
-      return between(text, nodes[0]!.range().start, nodes.at(-1)!.range().end);
+      return textBetween(text, nodes[0]!.range().start, nodes.at(-1)!.range().end);
     });
 }
 
-interface Place {
+interface Position {
   readonly line: number;
   readonly column: number;
 }
 
-function between(text: string, start: Place, end: Place): string {
+function textBetween(text: string, start: Position, end: Position): string {
   const lines = text.split('\n').slice(start.line, end.line + 1);
   lines[lines.length - 1] = lines.at(-1)!.slice(0, end.column);
   lines[0] = lines[0]!.slice(start.column);

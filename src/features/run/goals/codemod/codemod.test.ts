@@ -2,7 +2,7 @@ import { createRequire } from 'node:module';
 import { afterEach, describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/entry.ts';
 import { type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
-import { astGrep, fixed, matchesOf, readRules } from './ast-grep.ts';
+import { loadAstGrep, applyFix, matchingLines, readRules } from './ast-grep.ts';
 
 const here = (name: string): string[] => programArgv(import.meta.url, name);
 const astGrepFound = ((): boolean => {
@@ -98,16 +98,16 @@ describe('a codemod', () => {
   it.skipIf(!astGrepFound)(
     'keeps what it does not change, also beside letters of several bytes (tool: @ast-grep/napi)',
     async () => {
-      const api = (await astGrep())!;
+      const api = (await loadAstGrep())!;
       const file = await readRules(RULES, 'call-with');
       if (!file.ok) throw new Error(file.why);
       const [rule] = file.rules;
       const text = "const é = '😀'; if (é) {\n  run(old('ü', [1,  2], '😀'), b)\n}\n";
-      expect(matchesOf(api, rule!, text)).toEqual([2]);
-      expect(fixed(api, rule!, text)).toBe(
+      expect(matchingLines(api, rule!, text)).toEqual([2]);
+      expect(applyFix(api, rule!, text)).toBe(
         "const é = '😀'; if (é) {\n  run(renew({\n    name: 'ü',\n    rest: [[1,  2], '😀']\n  }), b)\n}\n",
       );
-      expect(fixed(api, rule!, 'old(x, 1)')).toBe('old(x, 1)');
+      expect(applyFix(api, rule!, 'old(x, 1)')).toBe('old(x, 1)');
     },
   );
 });

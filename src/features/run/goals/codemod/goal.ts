@@ -6,7 +6,7 @@ import { access } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
 import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
-import { agentOf, NOTHING, probeOf } from '../programs/plan.ts';
+import { localAgentSpec, EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 
 const PROBE_MS = 300_000;
 const AGENT_MS = 300_000;
@@ -18,7 +18,7 @@ export const codemod: Goal = {
   async plan(scene) {
     const { argument, repository } = scene;
     if (argument === null || argument === '')
-      return { ...NOTHING, notes: ['codemod needs a rule: --goal "codemod rules/x.yml"'] };
+      return { ...EMPTY_PLAN, notes: ['codemod needs a rule: --goal "codemod rules/x.yml"'] };
     const [path = '', id] = argument.split('#');
     // An uncommitted rule file is not in the probe's checkout, so pass its absolute path in the user's working tree.
     const absolute = isAbsolute(path) ? path : join(repository, path);
@@ -28,21 +28,21 @@ export const codemod: Goal = {
         () => true,
         () => false,
       ));
-    const asked = untracked ? `${absolute}${id === undefined ? '' : `#${id}`}` : argument;
+    const ruleArgument = untracked ? `${absolute}${id === undefined ? '' : `#${id}`}` : argument;
     return {
-      ...NOTHING,
+      ...EMPTY_PLAN,
       probes: [
-        probeOf({
+        probeSpec({
           name: 'codemod',
           goal: 'codemod',
           says: `matches of ${argument}`.slice(0, 200),
           argv: programArgv(import.meta.url, './probe'),
-          argument: asked,
+          argument: ruleArgument,
           timeout: PROBE_MS,
           keeps: false, // do not cache the result, since the rule can change while the tree does not
         }),
       ],
-      agents: [agentOf({ name: 'codemod', argv: programArgv(import.meta.url, './apply'), timeout: AGENT_MS, only: 'codemod' })],
+      agents: [localAgentSpec({ name: 'codemod', argv: programArgv(import.meta.url, './apply'), timeout: AGENT_MS, only: 'codemod' })],
     };
   },
 };

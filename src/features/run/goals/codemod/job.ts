@@ -9,6 +9,6 @@ export interface CodemodJob {
 }
 
 /** Returns the id of the n-th match of a rule in a file. The judge reports fixed matches by these ids. */
-export function itemOf(path: string, rule: string, n: number): string {
+export function codemodItemId(path: string, rule: string, n: number): string {
   return `codemod ${path} ${rule} ${n}`;
 }

@@ -6,10 +6,10 @@ import { runChild } from '../programs/child.ts';
 /** Files per invocation, to stay within the system's limit on command line length. */
 const FILES_MAX = 500;
 
-export const INSTALL = 'jscodeshift is not installed: npm install --save-dev jscodeshift';
+export const JSCODESHIFT_MISSING = 'jscodeshift is not installed: npm install --save-dev jscodeshift';
 
 /** Transforms the files in place. Returns null on success, or an error message. */
-export async function transform(top: string, file: string, files: readonly string[], timeoutMs: number): Promise<string | null> {
+export async function runJscodeshift(top: string, file: string, files: readonly string[], timeoutMs: number): Promise<string | null> {
   const bin = join(top, 'node_modules', '.bin', 'jscodeshift');
   if (
     !(await access(bin).then(
@@ -17,7 +17,7 @@ export async function transform(top: string, file: string, files: readonly strin
       () => false,
     ))
   )
-    return INSTALL;
+    return JSCODESHIFT_MISSING;
   for (let n = 0; n < files.length; n += FILES_MAX) {
     const part = files.slice(n, n + FILES_MAX).map((path) => `./${path}`);
     const parser = part.some((path) => /\.[cm]?tsx?$/.test(path)) ? ['--parser=tsx'] : [];

@@ -6,13 +6,13 @@ import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { extname, isAbsolute, join } from 'node:path';
 import { programArgv } from '../programs/entry.ts';
-import { notIgnored } from '../programs/linted.ts';
-import { claimOf, counted, openProbe, taskOf } from '../programs/probe.ts';
+import { withoutLintIgnored } from '../programs/linted.ts';
+import { literalClaim, formatCount, openProbe, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE } from '../programs/sources.ts';
-import { astGrep, covers, fixed, matchesOf, readRules, type Rule } from './ast-grep.ts';
+import { loadAstGrep, ruleAppliesTo, applyFix, matchingLines, readRules, type Rule } from './ast-grep.ts';
 import type { CodemodJob } from './job.ts';
-import { transform } from './jscodeshift.ts';
+import { runJscodeshift } from './jscodeshift.ts';
 
 const CLUSTER_FILES_MAX = 25;
 /** The task contract limits the size of `input`. */
@@ -33,14 +33,14 @@ const { question, note, left, read } = probe;
 async function main(): Promise<void> {
   const argument = question.argument ?? '';
   if (argument === '') note('codemod needs a rule: --goal "codemod rules/x.yml", or a jscodeshift transform');
-  else if (/\.(?:[cm]?[jt]s|[jt]sx)$/.test(argument)) await shifted(argument);
-  else await grepped(argument);
+  else if (/\.(?:[cm]?[jt]s|[jt]sx)$/.test(argument)) await probeJscodeshift(argument);
+  else await probeAstGrep(argument);
 }
 
 // ---- ast-grep -----------------------------------------------------------------------------------------------------------
 
-async function grepped(argument: string): Promise<void> {
-  const api = await astGrep();
+async function probeAstGrep(argument: string): Promise<void> {
+  const api = await loadAstGrep();
   if (api === null) {
     note('codemod: rule files need ast-grep: npm install --save-dev @ast-grep/napi');
     return;
@@ -55,22 +55,22 @@ async function grepped(argument: string): Promise<void> {
     note(`codemod: ${found.path}: ${file.why}`);
     return;
   }
-  for (const said of file.notes) note(`codemod: ${said}`);
+  for (const message of file.notes) note(`codemod: ${message}`);
   const { rules } = file;
   const changes: Change[] = [];
-  for (const path of await notIgnored(question.workspace, '', question.files)) {
-    const own = rules.filter((rule) => covers(rule, path));
+  for (const path of await withoutLintIgnored(question.workspace, '', question.files)) {
+    const own = rules.filter((rule) => ruleAppliesTo(rule, path));
     if (own.length === 0) continue;
     if (left() < 500) {
       note(`codemod: timed out before ${path}`);
       break;
     }
-    const change = tried(api, own, path, (await read(path)) ?? '');
+    const change = tryRules(api, own, path, (await read(path)) ?? '');
     if (change !== null) changes.push(change);
   }
-  const kept = await keep(rulesText(rules, found.text, found.id), '.yml');
+  const kept = await saveShared(rulesText(rules, found.text, found.id), '.yml');
   const messages = rules.map(({ message }) => message).filter((message) => message !== '');
-  tell(
+  reportChanges(
     changes,
     { kind: 'ast-grep', file: kept },
     (files) => `npx --package @ast-grep/cli ast-grep scan --rule ${shellWord(found.path)} ${files.map(shellWord).join(' ')}`,
@@ -78,8 +78,8 @@ async function grepped(argument: string): Promise<void> {
   );
 }
 
-function tried(
-  api: NonNullable<Awaited<ReturnType<typeof astGrep>>>,
+function tryRules(
+  api: NonNullable<Awaited<ReturnType<typeof loadAstGrep>>>,
   rules: readonly Rule[],
   path: string,
   text: string,
@@ -88,11 +88,11 @@ function tried(
   let line = Infinity;
   let now = text;
   for (const rule of rules) {
-    const lines = matchesOf(api, rule, now);
+    const lines = matchingLines(api, rule, now);
     if (lines.length === 0) continue;
-    const first = matchesOf(api, rule, text)[0] ?? lines[0]!;
-    const next = fixed(api, rule, now);
-    const rest = matchesOf(api, rule, next).length;
+    const first = matchingLines(api, rule, text)[0] ?? lines[0]!;
+    const next = applyFix(api, rule, now);
+    const rest = matchingLines(api, rule, next).length;
     if (rest >= lines.length) {
       note(`codemod: ${path}:${first}: the fix of ${rule.id} produces code that matches the rule again; skipped`);
       continue;
@@ -104,16 +104,16 @@ function tried(
   return Object.keys(gone).length === 0 ? null : { path, gone, line };
 }
 
-interface Found {
+interface RuleSource {
   readonly path: string;
   readonly text: string;
   readonly id: string | null;
 }
 
 /** Loads the rule that `argument` names: a file, `file#id`, or an id in one of the rule directories of sgconfig.yml. */
-async function ruleText(argument: string): Promise<Found | null> {
+async function ruleText(argument: string): Promise<RuleSource | null> {
   const [path = '', id = null] = argument.split('#');
-  const text = await atPath(path);
+  const text = await readRuleFile(path);
   if (text !== null) return { path, text, id };
   const config = (await read('sgconfig.yml')) ?? (await read('sgconfig.yaml'));
   if (config === null) return null;
@@ -130,7 +130,7 @@ async function ruleText(argument: string): Promise<Found | null> {
   return null;
 }
 
-function atPath(path: string): Promise<string | null> {
+function readRuleFile(path: string): Promise<string | null> {
   return readFile(isAbsolute(path) ? path : join(question.workspace, path), 'utf8').catch(() => null);
 }
 
@@ -145,20 +145,20 @@ function rulesText(rules: readonly Rule[], text: string, id: string | null): str
 
 // ---- jscodeshift --------------------------------------------------------------------------------------------------------
 
-async function shifted(argument: string): Promise<void> {
-  const text = await atPath(argument);
+async function probeJscodeshift(argument: string): Promise<void> {
+  const text = await readRuleFile(argument);
   if (text === null) {
     note(`codemod: ${argument} does not exist`);
     return;
   }
   // A tracked transform is used in place, because it may import neighbouring files.
-  const own = isAbsolute(argument) ? await keep(text, extname(argument)) : argument;
+  const own = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
   const files = question.files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument);
   const texts = new Map<string, string>();
   for (const path of files) texts.set(path, (await read(path)) ?? '');
   const at = isAbsolute(argument) ? join(question.shared, own) : join(question.workspace, own);
   try {
-    const failed = await transform(question.workspace, at, files, left());
+    const failed = await runJscodeshift(question.workspace, at, files, left());
     if (failed !== null) {
       note(`codemod: ${failed}`);
       return;
@@ -168,13 +168,13 @@ async function shifted(argument: string): Promise<void> {
       const after = (await read(path)) ?? before;
       if (after !== before) once.set(path, after);
     }
-    if (once.size > 0) await transform(question.workspace, at, [...once.keys()], left());
+    if (once.size > 0) await runJscodeshift(question.workspace, at, [...once.keys()], left());
     const changes: Change[] = [];
     for (const [path, after] of once)
       if ((await read(path)) === after)
         changes.push({ path, gone: { [argument]: [1, 1] }, line: firstChange(texts.get(path)!, after) });
       else note(`codemod: ${path}: ${argument} is not idempotent (a second run changes the file again); skipped`);
-    tell(
+    reportChanges(
       changes,
       { kind: 'jscodeshift', file: own },
       (paths) => `npx jscodeshift --dry --print --transform ${shellWord(argument)} ${paths.map(shellWord).join(' ')}`,
@@ -196,8 +196,8 @@ function firstChange(before: string, after: string): number {
 /**
  * Saves a copy in the run's shared directory and returns its name. The user's file may change or disappear before an agent runs.
  */
-async function keep(text: string, ending: string): Promise<string> {
-  const name = `codemod-${createHash('sha256').update(text).digest('hex').slice(0, 12)}${ending}`;
+async function saveShared(text: string, extension: string): Promise<string> {
+  const name = `codemod-${createHash('sha256').update(text).digest('hex').slice(0, 12)}${extension}`;
   await writeFile(join(question.shared, name), text);
   return name;
 }
@@ -205,7 +205,7 @@ async function keep(text: string, ending: string): Promise<string> {
 /**
  * Reports the changes as findings, and creates one task per group of files. `show` builds the command that displays the matches.
  */
-function tell(
+function reportChanges(
   changes: readonly Change[],
   job: Pick<CodemodJob, 'kind' | 'file'>,
   show: (files: readonly string[]) => string,
@@ -217,8 +217,8 @@ function tell(
     return;
   }
   for (const { path, gone, line } of changes.slice(0, FINDINGS_MAX)) {
-    const parts = Object.entries(gone).map(([rule, [, goes]]) =>
-      job.kind === 'ast-grep' ? `${counted(goes, 'match', 'matches')} of ${rule}` : `${rule} changes it`,
+    const parts = Object.entries(gone).map(([rule, [, removed]]) =>
+      job.kind === 'ast-grep' ? `${formatCount(removed, 'match', 'matches')} of ${rule}` : `${rule} changes it`,
     );
     probe.finding({
       kind: 'codemod',
@@ -230,27 +230,27 @@ function tell(
     });
   }
   if (changes.length > FINDINGS_MAX)
-    note(`codemod: ${counted(changes.length - FINDINGS_MAX, 'more file')} that the rule matches`);
-  clustersOf(changes, job).forEach((files, n) => {
-    const total = files.flatMap(({ gone }) => Object.values(gone)).reduce((sum, [, goes]) => sum + goes, 0);
+    note(`codemod: ${formatCount(changes.length - FINDINGS_MAX, 'more file')} that the rule matches`);
+  groupIntoTasks(changes, job).forEach((files, n) => {
+    const total = files.flatMap(({ gone }) => Object.values(gone)).reduce((sum, [, removed]) => sum + removed, 0);
     const paths = files.map(({ path }) => path);
-    const where = paths.length === 1 ? paths[0]! : counted(paths.length, 'file');
+    const where = paths.length === 1 ? paths[0]! : formatCount(paths.length, 'file');
     probe.task(
-      taskOf({
+      buildTask({
         id: `codemod-${n + 1}`,
-        title: `apply ${argument} to ${counted(total, 'place')} in ${where}`.slice(0, 500),
+        title: `apply ${argument} to ${formatCount(total, 'place')} in ${where}`.slice(0, 500),
         text: `${message === '' ? `Apply ${argument}` : message}\n\n    ${show(paths)}\n`,
-        claims: paths.map(claimOf),
+        claims: paths.map(literalClaim),
         rivals: ['codemod'],
         judge: programArgv(import.meta.url, './judge'),
         estimate: 5000,
-        input: JSON.stringify(jobOf(files, job)),
+        input: JSON.stringify(buildJob(files, job)),
       }),
     );
   });
 }
 
-function jobOf(files: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>): CodemodJob {
+function buildJob(files: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>): CodemodJob {
   return {
     ...job,
     files: files.map(({ path }) => path),
@@ -258,14 +258,14 @@ function jobOf(files: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>)
   };
 }
 
-function clustersOf(changes: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>): Change[][] {
+function groupIntoTasks(changes: readonly Change[], job: Pick<CodemodJob, 'kind' | 'file'>): Change[][] {
   const clusters: Change[][] = [];
   for (const change of changes) {
     const last = clusters.at(-1);
     if (
       last !== undefined &&
       last.length < CLUSTER_FILES_MAX &&
-      JSON.stringify(jobOf([...last, change], job)).length <= INPUT_MAX
+      JSON.stringify(buildJob([...last, change], job)).length <= INPUT_MAX
     )
       last.push(change);
     else clusters.push([change]);

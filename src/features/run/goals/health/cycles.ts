@@ -14,7 +14,7 @@ export type NeedsValue = (from: string, to: string) => boolean;
 /**
  * Finds the groups in O(modules + imports), then runs a breadth-first search from each of their modules for the shortest cycle.
  */
-export function cyclesOf(graph: ModuleGraph, among: (path: string) => boolean, needs: NeedsValue): Cycles {
+export function findImportCycles(graph: ModuleGraph, among: (path: string) => boolean, needs: NeedsValue): Cycles {
   const edges = new Map<string, string[]>();
   for (const [path, node] of graph.modules)
     if (among(path))
@@ -26,13 +26,13 @@ export function cyclesOf(graph: ModuleGraph, among: (path: string) => boolean, n
         ),
       ]);
   // Drop type-only edges, which the compiler erases. That test is expensive, so apply it only to the few edges inside groups.
-  for (const group of groupsOf(edges))
+  for (const group of stronglyConnectedComponents(edges))
     for (const path of group)
       edges.set(
         path,
         edges.get(path)!.filter((to) => !group.includes(to) || needs(path, to)),
       );
-  const groups = groupsOf(edges);
+  const groups = stronglyConnectedComponents(edges);
   let shortest: readonly string[] = [];
   for (const group of groups)
     for (const path of group) {
@@ -43,7 +43,7 @@ export function cyclesOf(graph: ModuleGraph, among: (path: string) => boolean, n
 }
 
 /** Returns the strongly connected components with more than one module, using an iterative form of Tarjan's algorithm. */
-function groupsOf(edges: ReadonlyMap<string, readonly string[]>): string[][] {
+function stronglyConnectedComponents(edges: ReadonlyMap<string, readonly string[]>): string[][] {
   const index = new Map<string, number>();
   const low = new Map<string, number>();
   const open: string[] = [];

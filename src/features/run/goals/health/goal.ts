@@ -4,7 +4,7 @@
  */
 import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
-import { NOTHING, probeOf } from '../programs/plan.ts';
+import { EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 
 const SHAPE_MS = 60_000;
 const RUNS_MS = 900_000;
@@ -15,9 +15,9 @@ export const health: Goal = {
   unasked: true,
   plan: ({ checks }) =>
     Promise.resolve({
-      ...NOTHING,
+      ...EMPTY_PLAN,
       probes: [
-        probeOf({
+        probeSpec({
           name: 'shape',
           goal: 'health',
           says: 'size, packages, import cycles, missing checks',
@@ -27,7 +27,7 @@ export const health: Goal = {
         ...(checks.length === 0
           ? []
           : [
-              probeOf({
+              probeSpec({
                 name: 'health',
                 goal: 'health',
                 says: 'flaky and slow tests, check durations',

@@ -5,13 +5,13 @@
 import { join } from 'node:path';
 import { narrow } from '../../io/checks/for-programs.ts';
 import { runChild } from '../programs/child.ts';
-import { type Check, counted, inDirectory, openProbe, type Probe, seconds } from '../programs/probe.ts';
+import { type Check, formatCount, inDirectory, openProbe, type Probe, formatDuration } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { seesTypesAlone } from '../programs/sources.ts';
-import { runTests, serialOptions, shuffledOptions, type TestRun, type Timed } from './runs.ts';
+import { isTypeOnlyCheck } from '../programs/sources.ts';
+import { runTests, serialOptions, shuffledOptions, type TestRun, type TimedTest } from './runs.ts';
 
 /** The fraction of the remaining time that optional reruns may use. */
-const SHARE = 0.5;
+const RERUN_TIME_SHARE = 0.5;
 /** Reruns of each test check, in addition to the baseline run. */
 const RERUNS_MIN = 2;
 const RERUNS_MAX = 5;
@@ -30,19 +30,19 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     note(question.checks.length === 0 ? 'no checks to run' : 'no check could run on the base commit, so none was re-run');
     return;
   }
-  const known = usable.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
-  if (known > left()) {
-    note(`checks were not re-run: together they take ${seconds(known)}, and ${seconds(Math.max(0, left()))} were left`);
+  const baselineMs = usable.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
+  if (baselineMs > left()) {
+    note(`checks were not re-run: together they take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`);
     return;
   }
-  const until = Date.now() + left() * SHARE;
+  const until = Date.now() + left() * RERUN_TIME_SHARE;
   const top = question.workspace;
   const runs = new Map<Check, TestRun[]>(
-    usable.filter((check) => check.kind === 'tests' && !seesTypesAlone(check)).map((check) => [check, []]),
+    usable.filter((check) => check.kind === 'tests' && !isTypeOnlyCheck(check)).map((check) => [check, []]),
   );
 
   // Run each check alone. This measures its duration and serves as the first rerun of the tests.
-  const alone = new Map<Check, number>();
+  const soloMs = new Map<Check, number>();
   for (const check of usable) {
     if (left() < baseline(check)!.durationMs) {
       note(`${check.name}: not re-run (time limit reached)`);
@@ -51,43 +51,43 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
     const list = runs.get(check);
     if (list === undefined) {
       const ended = await runChild({ command: check.command, cwd: join(top, check.directory), top, timeoutMs: left() });
-      if (ended.ended === 'exit') alone.set(check, ended.ms);
+      if (ended.ended === 'exit') soloMs.set(check, ended.ms);
     } else {
       const run = await runTests(top, check, [], left());
       list.push(run);
-      if (run.ended === 'exit') alone.set(check, run.ms);
+      if (run.ended === 'exit') soloMs.set(check, run.ms);
     }
   }
   const serial = new Map<Check, number>();
   for (const [check, list] of runs) {
     const options = serialOptions(check);
-    const took = alone.get(check);
+    const took = soloMs.get(check);
     if (took === undefined || options === null || left() < took * 4) continue;
     const run = await runTests(top, check, options, left());
     list.push(run);
     if (run.ended === 'exit') serial.set(check, run.ms);
   }
-  await sideBySide(alone);
+  await measureParallelChecks(soloMs);
 
   const steady: string[] = [];
   for (const [check, list] of runs) {
-    const took = alone.get(check);
+    const took = soloMs.get(check);
     if (took === undefined) continue;
     const shuffled = await shuffledOptions(top, check);
     while (list.length < RERUNS_MAX && left() > took * 1.5 && (list.length < RERUNS_MIN || Date.now() + took < until))
       list.push(await runTests(top, check, shuffled !== null && list.length % 2 === 0 ? shuffled : [], left()));
     if (list.length < RERUNS_MIN)
       note(
-        `${check.name}: ${list.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${seconds(took)}), so flaky tests may be missed`,
+        `${check.name}: ${list.length === 1 ? 're-run only once' : 'not re-run'} (one run takes ${formatDuration(took)}), so flaky tests may be missed`,
       );
-    const flaky = flakyTests(check, list);
+    const flaky = reportFlakyTests(check, list);
     if (flaky === 0 && list.length >= RERUNS_MIN) steady.push(`${check.name} gave the same result in ${list.length} more runs`);
-    slowTests(
+    reportSlowTests(
       check,
       list.find((run) => serial.has(check) && run.how !== '' && run.how === (serialOptions(check) ?? []).join(' ')) ?? list[0]!,
     );
   }
-  timesOfTests(runs, serial);
+  reportTestTimes(runs, serial);
   if (steady.length > 0)
     measure({
       name: 'flaky-tests',
@@ -98,10 +98,10 @@ async function main({ question, note, left, baseline, measure }: Probe): Promise
 }
 
 /** Reports serial and parallel test times. The parallel time is a median, because the first run has a cold disk cache. */
-function timesOfTests(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: ReadonlyMap<Check, number>): void {
+function reportTestTimes(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: ReadonlyMap<Check, number>): void {
   if (serial.size === 0) return;
   const names = [...serial.keys()].map(({ name }) => name).join(', ');
-  const usual = (check: Check): number => {
+  const medianMs = (check: Check): number => {
     const times = runs
       .get(check)!
       .filter((run) => run.how === '' && run.ended === 'exit')
@@ -110,26 +110,26 @@ function timesOfTests(runs: ReadonlyMap<Check, readonly TestRun[]>, serial: Read
     return times[Math.floor((times.length - 1) / 2)]!;
   };
   const one = [...serial.values()].reduce((sum, ms) => sum + ms, 0);
-  const many = [...serial.keys()].reduce((sum, check) => sum + usual(check), 0);
+  const many = [...serial.keys()].reduce((sum, check) => sum + medianMs(check), 0);
   probe.measure({
     name: 'tests-serial',
     value: Math.round(one),
     unit: 'ms',
-    text: `${names}: ${seconds(one)} with one test file at a time`,
+    text: `${names}: ${formatDuration(one)} with one test file at a time`,
   });
   probe.measure({
     name: 'tests-parallel',
     value: Math.round(many),
     unit: 'ms',
-    text: `${names}: ${seconds(many)} as configured`,
+    text: `${names}: ${formatDuration(many)} as configured`,
   });
 }
 
 /** Measures the checks running in parallel. Builds are excluded, because they write files that other checks read. */
-async function sideBySide(alone: ReadonlyMap<Check, number>): Promise<void> {
+async function measureParallelChecks(soloMs: ReadonlyMap<Check, number>): Promise<void> {
   const { left, measure, question, baseline } = probe;
-  const together = [...alone.keys()].filter(({ kind }) => kind !== 'build');
-  const sum = together.reduce((total, check) => total + alone.get(check)!, 0);
+  const together = [...soloMs.keys()].filter(({ kind }) => kind !== 'build');
+  const sum = together.reduce((total, check) => total + soloMs.get(check)!, 0);
   if (together.length < 2 || left() < sum * 2) return;
   const began = performance.now();
   const ends = await Promise.all(
@@ -144,26 +144,26 @@ async function sideBySide(alone: ReadonlyMap<Check, number>): Promise<void> {
   );
   const ms = performance.now() - began;
   if (ends.some((end) => end.ended !== 'exit')) return;
-  const disturbed = together.filter((check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0);
+  const failedInParallel = together.filter((check, n) => baseline(check)!.status === 'green' && ends[n]!.code !== 0);
   measure({
     name: 'checks-serial',
     value: Math.round(sum),
     unit: 'ms',
-    text: `${counted(together.length, 'check')} in sequence: ${seconds(sum)} (${together.map((check) => `${check.name} ${seconds(alone.get(check)!)}`).join(', ')})`,
+    text: `${formatCount(together.length, 'check')} in sequence: ${formatDuration(sum)} (${together.map((check) => `${check.name} ${formatDuration(soloMs.get(check)!)}`).join(', ')})`,
   });
-  const but = disturbed.length === 0 ? '' : `, but ${disturbed.map(({ name }) => name).join(', ')} failed when run in parallel`;
+  const but = failedInParallel.length === 0 ? '' : `, but ${failedInParallel.map(({ name }) => name).join(', ')} failed when run in parallel`;
   measure({
     name: 'checks-parallel',
     value: Math.round(ms),
     unit: 'ms',
-    text: `the same checks in parallel: ${seconds(ms)}${but}`,
+    text: `the same checks in parallel: ${formatDuration(ms)}${but}`,
   });
 }
 
 /** Reports the tests that both passed and failed on the same tree, and returns their number. */
-function flakyTests(check: Check, list: readonly TestRun[]): number {
-  const whole = list.filter((run) => run.ended === 'exit');
-  const named = whole.filter((run) => run.states !== null);
+function reportFlakyTests(check: Check, list: readonly TestRun[]): number {
+  const completed = list.filter((run) => run.ended === 'exit');
+  const named = completed.filter((run) => run.states !== null);
   const names = new Set(named.flatMap((run) => [...run.states!.keys()]));
   const flaky = [...names].filter((name) => {
     const states = named.map((run) => run.states!.get(name));
@@ -173,32 +173,32 @@ function flakyTests(check: Check, list: readonly TestRun[]): number {
     const ran = named.filter((run) => /^(?:pass|fail)$/.test(run.states!.get(name) ?? ''));
     const failed = ran.filter((run) => run.states!.get(name) === 'fail');
     const timed = ran.flatMap((run) => run.timed).find((one) => `${one.file}:${one.line} ${one.name}` === name);
-    const file = timed?.file ?? fileIn(name);
-    const special = failed.every((run) => run.how !== '') && ran.some((run) => run.how === '');
-    tell(
+    const file = timed?.file ?? fileFromTestName(name);
+    const failsOnlyWithOptions = failed.every((run) => run.how !== '') && ran.some((run) => run.how === '');
+    reportFlaky(
       file,
       timed?.line ?? null,
       `${timed?.name ?? name}: failed in ${failed.length} of ${ran.length} runs of the same tree`,
       outcomes(ran, name),
-      special ? failed[0]!.how : '',
+      failsOnlyWithOptions ? failed[0]!.how : '',
     );
   }
   if (flaky.length > FLAKY_MAX) probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
-  const codes = new Set(whole.map((run) => run.code === 0));
-  if (flaky.length === 0 && codes.size > 1 && named.length < whole.length)
-    tell(
+  const codes = new Set(completed.map((run) => run.code === 0));
+  if (flaky.length === 0 && codes.size > 1 && named.length < completed.length)
+    reportFlaky(
       '',
       null,
-      `${check.name}: passed in ${whole.filter((run) => run.code === 0).length} of ${whole.length} runs of the same tree`,
-      whole.map((run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`).join('\n'),
+      `${check.name}: passed in ${completed.filter((run) => run.code === 0).length} of ${completed.length} runs of the same tree`,
+      completed.map((run, n) => `run ${n + 1}${run.how === '' ? '' : ` (${run.how})`}: exit code ${run.code}`).join('\n'),
       '',
     );
   return flaky.length;
 
-  function tell(file: string, line: number | null, title: string, detail: string, how: string): void {
+  function reportFlaky(file: string, line: number | null, title: string, detail: string, how: string): void {
     const options = how === '' ? {} : { options: how.split(' ') };
     const part = file === '' || how !== '' ? null : narrow(check, [file]);
-    const command = prompt(part ?? narrow(check, null, options) ?? check.command);
+    const command = withNpx(part ?? narrow(check, null, options) ?? check.command);
     probe.finding({
       kind: 'flaky',
       title: file === '' ? title : `${file}: ${title}`,
@@ -219,35 +219,35 @@ function outcomes(runs: readonly TestRun[], name: string): string {
     .join('\n');
 }
 
-function fileIn(name: string): string {
+function fileFromTestName(name: string): string {
   const first = name.split(' > ')[0]!;
   return /\.[cm]?[jt]sx?$/.test(first) ? first.replace(/^\.\//, '') : '';
 }
 
-function slowTests(check: Check, run: TestRun): void {
+function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;
   const share = (ms: number): string => `${Math.round((100 * ms) / run.ms)} %`;
   const matters = (ms: number): boolean => ms > SLOW_MS || (ms > SLOW_FLOOR_MS && ms > run.ms * SLOW_SHARE);
   const slow = run.timed.filter((test) => !test.parent && matters(test.ms)).toSorted((a, b) => b.ms - a.ms);
-  const name = (test: Timed): string =>
+  const name = (test: TimedTest): string =>
     test.file === '' || test.name.startsWith(test.file) ? test.name : `${test.file} > ${test.name}`;
   if (slow.length > 0) {
-    const [first] = slow as [Timed];
+    const [first] = slow as [TimedTest];
     const sum = slow.reduce((total, test) => total + test.ms, 0);
-    const rest = slow.length === 1 ? '' : `; ${slow.length} such tests take ${seconds(sum)} together`;
+    const rest = slow.length === 1 ? '' : `; ${slow.length} such tests take ${formatDuration(sum)} together`;
     const one = first.file === '' ? null : narrow(check, [first.file]);
     const pattern = /^node\b/.test(one ?? '') ? ` --test-name-pattern=${shellWord(first.name)}` : '';
     probe.finding({
       kind: 'slow',
-      title: `${name(first)} takes ${seconds(first.ms)}, ${share(first.ms)} of ${check.name}${rest}`,
+      title: `${name(first)} takes ${formatDuration(first.ms)}, ${share(first.ms)} of ${check.name}${rest}`,
       detail:
         slow
           .slice(0, SLOW_NAMED)
-          .map((test) => `${seconds(test.ms)}  ${name(test)}`)
+          .map((test) => `${formatDuration(test.ms)}  ${name(test)}`)
           .join('\n') + (slow.length > SLOW_NAMED ? `\nand ${slow.length - SLOW_NAMED} more` : ''),
       path: first.file === '' ? null : first.file,
       line: first.line === 0 ? null : first.line,
-      show: inDirectory(check.directory, prompt((one ?? check.command).replace(/^node --test\b/, `node --test${pattern}`))),
+      show: inDirectory(check.directory, withNpx((one ?? check.command).replace(/^node --test\b/, `node --test${pattern}`))),
     });
   }
   const files = new Map<string, number>();
@@ -258,20 +258,20 @@ function slowTests(check: Check, run: TestRun): void {
   if (files.size < 2 || !(ms > SLOW_MS && ms > run.ms * SLOW_SHARE) || (slow[0]?.file === file && slow[0].ms > ms * 0.6)) return;
   probe.finding({
     kind: 'slow',
-    title: `${file} takes ${seconds(ms)} of the ${seconds(run.ms)} that ${check.name} takes serially; parallel runs cannot be faster than this file`,
+    title: `${file} takes ${formatDuration(ms)} of the ${formatDuration(run.ms)} that ${check.name} takes serially; parallel runs cannot be faster than this file`,
     detail: [...files]
       .toSorted((a, b) => b[1] - a[1])
       .slice(0, SLOW_NAMED)
-      .map(([path, took]) => `${seconds(took)}  ${path}`)
+      .map(([path, took]) => `${formatDuration(took)}  ${path}`)
       .join('\n'),
     path: file,
     line: null,
-    show: inDirectory(check.directory, prompt(narrow(check, [file]) ?? check.command)),
+    show: inDirectory(check.directory, withNpx(narrow(check, [file]) ?? check.command)),
   });
 }
 
 /** Prefixes a locally installed test runner with `npx`, so that the user can paste the command into a shell. */
-function prompt(line: string): string {
+function withNpx(line: string): string {
   return /^(?:\w+=\S*\s+)*(?:tap|borp|mocha|vitest|jest|ava|tape)\b/.test(line)
     ? line.replace(/^((?:\w+=\S*\s+)*)/, '$1npx ')
     : line;

@@ -1,12 +1,12 @@
 /** Runs one test check for the `health` goal, optionally serially or shuffled, and extracts each test's result and duration. */
 import { join } from 'node:path';
 import { narrow, plain, readTests, runnerOf } from '../../io/checks/for-programs.ts';
-import { type ChildEnd, runChild } from '../programs/child.ts';
-import { plainModule } from '../programs/entry.ts';
+import { type ChildResult, runChild } from '../programs/child.ts';
+import { plainJavaScriptPath } from '../programs/entry.ts';
 import type { Check } from '../programs/probe.ts';
 import { readEvents } from '../programs/test-events.ts';
 
-export interface Timed {
+export interface TimedTest {
   readonly name: string;
   /** '' if unknown. */
   readonly file: string;
@@ -23,12 +23,12 @@ export interface Timed {
 export interface TestRun {
   /** The extra options that it was run with, or '' for the repository's own command. */
   readonly how: string;
-  readonly ended: ChildEnd['ended'];
+  readonly ended: ChildResult['ended'];
   readonly code: number | null;
   readonly ms: number;
   /** Results keyed by a name that is stable across runs. Null if the runner prints no test names. */
   readonly states: ReadonlyMap<string, 'pass' | 'fail' | 'skip'> | null;
-  readonly timed: readonly Timed[];
+  readonly timed: readonly TimedTest[];
 }
 
 /** Each runner's options for running one test file at a time. */
@@ -64,7 +64,7 @@ export async function shuffledOptions(top: string, check: Check): Promise<readon
 
 export function reporterOptions(check: Check): readonly string[] {
   return runnerOf(check) === 'node' && !check.command.includes('--test-reporter')
-    ? [`--test-reporter=${plainModule(import.meta.url, '../programs/test-events')}`]
+    ? [`--test-reporter=${plainJavaScriptPath(import.meta.url, '../programs/test-events')}`]
     : [];
 }
 
@@ -81,26 +81,26 @@ export async function runTests(top: string, check: Check, options: readonly stri
     events.length > 0 ? fromEvents(events.map((event) => ({ ...event, file: relative(event.file) }))) : fromText(ended.stdout);
   const states =
     events.length > 0
-      ? worst(timed.map(({ file, line, name, state }) => [`${file}:${line} ${name}`, state]))
-      : statesOf(plain(`${ended.stdout}\n${ended.stderr}`).replaceAll(`${top}/`, ''));
+      ? worstStates(timed.map(({ file, line, name, state }) => [`${file}:${line} ${name}`, state]))
+      : parseTestStates(plain(`${ended.stdout}\n${ended.stderr}`).replaceAll(`${top}/`, ''));
   return { how: options.join(' '), ended: ended.ended, code: ended.code, ms: ended.ms, states, timed };
 }
 
-function statesOf(text: string): TestRun['states'] {
+function parseTestStates(text: string): TestRun['states'] {
   const { tests } = readTests(text);
   return tests === null ? null : new Map(Object.entries(tests));
 }
 
 /** Tests generated in a loop can share a name and line. They count as one test with the worst of their results. */
-function worst(rows: readonly (readonly [string, Timed['state']])[]): ReadonlyMap<string, Timed['state']> {
+function worstStates(rows: readonly (readonly [string, TimedTest['state']])[]): ReadonlyMap<string, TimedTest['state']> {
   const order = { fail: 2, pass: 1, skip: 0 };
-  const states = new Map<string, Timed['state']>();
+  const states = new Map<string, TimedTest['state']>();
   for (const [name, state] of rows)
     if (order[state] > order[states.get(name) ?? 'skip'] || !states.has(name)) states.set(name, state);
   return states;
 }
 
-function fromEvents(events: ReturnType<typeof readEvents>): Timed[] {
+function fromEvents(events: ReturnType<typeof readEvents>): TimedTest[] {
   // Nested tests finish before their parent, so a parent directly follows a more deeply nested event of the same file.
   const last = new Map<string, number>();
   return events.map((event) => {
@@ -111,8 +111,8 @@ function fromEvents(events: ReturnType<typeof readEvents>): Timed[] {
 }
 
 /** Parses lines such as `✔ name (12ms)`, `✓ file > name 12ms` and `ok 1 - name # time=12ms`. */
-function fromText(text: string): Timed[] {
-  const found: Timed[] = [];
+function fromText(text: string): TimedTest[] {
+  const found: TimedTest[] = [];
   for (const line of plain(text).split('\n')) {
     const match = /^\s*(?:[✔✓]|ok \d+ -)\s+(.*?)\s+(?:# time=|\()?(\d+(?:\.\d+)?)\s?(ms|s)\)?(?:\s*\{)?$/.exec(line);
     if (match === null) continue;

@@ -3,11 +3,11 @@
  * It only reads files and starts no programs.
  */
 import { moduleGraph, type ModuleGraph } from '../../io/checks/for-programs.ts';
-import { notIgnored } from '../programs/linted.ts';
-import { counted, openProbe, type Probe } from '../programs/probe.ts';
+import { withoutLintIgnored } from '../programs/linted.ts';
+import { formatCount, openProbe, type Probe } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE, isSource } from '../programs/sources.ts';
-import { cyclesOf, type NeedsValue } from './cycles.ts';
+import { findImportCycles, type NeedsValue } from './cycles.ts';
 
 /** The maximum number of files whose lines are counted, which takes a few seconds. */
 const COUNTED_MAX = 20_000;
@@ -25,11 +25,11 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
   const texts = new Map<string, string>();
   const lines = new Map<string, number>();
   let files = 0;
-  for (const path of await notIgnored(question.workspace, '', question.files)) {
+  for (const path of await withoutLintIgnored(question.workspace, '', question.files)) {
     const language = LANGUAGES[path.slice(path.lastIndexOf('.') + 1)];
     if (language === undefined) continue;
     if (files >= COUNTED_MAX || left() < 1000) {
-      note(`size: only the first ${counted(files, 'file')} were read`);
+      note(`size: only the first ${formatCount(files, 'file')} were read`);
       break;
     }
     files += 1;
@@ -51,7 +51,7 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
       name: 'lines',
       value: total,
       unit: 'lines',
-      text: `${counted(total, 'line')} of source (not blank or generated) in ${counted(files, 'file')}: ${named.join(', ')}`,
+      text: `${formatCount(total, 'line')} of source (not blank or generated) in ${formatCount(files, 'file')}: ${named.join(', ')}`,
     });
   }
   const packages = question.files.filter(
@@ -63,16 +63,16 @@ async function main({ question, measure, note, read, left }: Probe): Promise<voi
       name: 'packages',
       value: packages.length,
       unit: 'packages',
-      text: `${counted(packages.length, 'package')}: ${packages
+      text: `${formatCount(packages.length, 'package')}: ${packages
         .slice(0, 8)
         .map((path) => path.replace(/\/?package\.json$/, '') || 'top')
         .join(', ')}`,
     });
-  if (texts.size > 0) await imports(texts);
-  await missing(probe);
+  if (texts.size > 0) await reportImports(texts);
+  await reportMissingTests(probe);
 }
 
-async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
+async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> {
   const graph = await moduleGraph(probe.question.files, async (path) => texts.get(path) ?? (await probe.read(path)));
   const own = [...graph.modules.keys()].filter(isSource);
   const edges = own.reduce(
@@ -83,10 +83,10 @@ async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
     name: 'modules',
     value: own.length,
     unit: 'modules',
-    text: `${counted(own.length, 'module')} of source with ${counted(edges, 'import')} between them, and ${graph.modules.size - own.length} in tests, examples and tools`,
+    text: `${formatCount(own.length, 'module')} of source with ${formatCount(edges, 'import')} between them, and ${graph.modules.size - own.length} in tests, examples and tools`,
   });
-  if (graph.leftOut > 0) probe.note(`import graph: ${counted(graph.leftOut, 'module')} left out`);
-  const { shortest, groups } = cyclesOf(graph, isSource, await valuesNeeded(texts, graph));
+  if (graph.leftOut > 0) probe.note(`import graph: ${formatCount(graph.leftOut, 'module')} left out`);
+  const { shortest, groups } = findImportCycles(graph, isSource, await valuesNeeded(texts, graph));
   if (groups.length === 0) return;
   const inside = groups.reduce((sum, group) => sum + group.length, 0);
   const path = shortest.slice(0, -1);
@@ -98,7 +98,7 @@ async function imports(texts: ReadonlyMap<string, string>): Promise<void> {
     detail:
       `These modules import each other at load time, so their behaviour depends on which is imported first.` +
       (inside > path.length
-        ? `\n${counted(inside, 'module')} in ${counted(groups.length, 'group')} of such modules: ${groups.map((group) => group.slice(0, 6).join(', ')).join('; ')}`.slice(
+        ? `\n${formatCount(inside, 'module')} in ${formatCount(groups.length, 'group')} of such modules: ${groups.map((group) => group.slice(0, 6).join(', ')).join('; ')}`.slice(
             0,
             2000,
           )
@@ -149,7 +149,7 @@ function valueSpecifiers(ts: typeof import('typescript-classic'), path: string, 
 }
 
 /** Reports a package without tests. npm's placeholder test script does not count as one. */
-async function missing({ question, finding, read }: Probe): Promise<void> {
+async function reportMissingTests({ question, finding, read }: Probe): Promise<void> {
   const manifest = await read('package.json');
   if (manifest === null) return;
   let scripts: Record<string, unknown>;
@@ -160,7 +160,7 @@ async function missing({ question, finding, read }: Probe): Promise<void> {
   }
   if (question.checks.some((check) => check.kind === 'tests')) return;
   const placeholder = typeof scripts.test === 'string' && /no test specified/.test(scripts.test);
-  const said =
+  const reason =
     scripts.test === undefined
       ? 'package.json has no test script'
       : placeholder
@@ -168,7 +168,7 @@ async function missing({ question, finding, read }: Probe): Promise<void> {
         : 'no check runs tests';
   finding({
     kind: 'no-tests',
-    title: `${said}, so changes cannot be verified`,
+    title: `${reason}, so changes cannot be verified`,
     detail: '',
     path: 'package.json',
     line: null,

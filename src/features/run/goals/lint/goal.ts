@@ -4,7 +4,7 @@
  */
 import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
-import { agentOf, NOTHING, probeOf } from '../programs/plan.ts';
+import { localAgentSpec, EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 import { lintCommand } from './command.ts';
 
 /** A linter takes minutes on a large repository, and the probe runs it three times. */
@@ -13,9 +13,9 @@ const AGENT_MS = 300_000;
 
 function plan(goal: string, says: string): GoalPlan {
   return {
-    ...NOTHING,
-    probes: [probeOf({ name: goal, goal, says, argv: programArgv(import.meta.url, './probe'), timeout: PROBE_MS })],
-    agents: [agentOf({ name: 'lint-fix', argv: programArgv(import.meta.url, './fix'), timeout: AGENT_MS, only: goal })],
+    ...EMPTY_PLAN,
+    probes: [probeSpec({ name: goal, goal, says, argv: programArgv(import.meta.url, './probe'), timeout: PROBE_MS })],
+    agents: [localAgentSpec({ name: 'lint-fix', argv: programArgv(import.meta.url, './fix'), timeout: AGENT_MS, only: goal })],
   };
 }
 
@@ -39,5 +39,5 @@ export const fixable: Goal = {
   says: 'lint findings with a safe automatic fix',
   unasked: true,
   partOf: lint,
-  plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'lint findings with a safe automatic fix') : NOTHING),
+  plan: (scene) => Promise.resolve(isLinted(scene) ? plan('fixable', 'lint findings with a safe automatic fix') : EMPTY_PLAN),
 };

@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { work } from '../../../../core/contracts/index.ts';
-import { itemOf, type LintJob } from './job.ts';
+import { lintItemId, type LintJob } from './job.ts';
 import { Linter } from './linter.ts';
 
 const TIMEOUT_MS = 110_000;
@@ -19,18 +19,18 @@ async function judge({ workspace, task, paths }: work.JudgeQuestion): Promise<wo
     .filter((path) => !job.files.includes(path))
     .map((path) => ({ rule: 'outside-the-task', detail: `${path} is not one of the task's files` }));
   const files = job.files;
-  const after = await new Linter(workspace, job.directory, job.command).ask(files, TIMEOUT_MS);
+  const after = await new Linter(workspace, job.directory, job.command).lint(files, TIMEOUT_MS);
   if (!after.ok)
     return { closed: [], refused: [...refused, { rule: 'linter-failed', detail: `${job.command.tool}: ${after.why}` }] };
   const closed: string[] = [];
   for (const path of files) {
-    const was = job.before[path] ?? {};
-    const is = after.counts.get(path) ?? new Map<string, number>();
-    for (const [rule, count] of is)
-      if (count > (was[rule] ?? 0))
+    const baseCounts = job.before[path] ?? {};
+    const currentCounts = after.counts.get(path) ?? new Map<string, number>();
+    for (const [rule, count] of currentCounts)
+      if (count > (baseCounts[rule] ?? 0))
         refused.push({ rule: 'new-finding', detail: `${path}:${after.lines.get(`${path} ${rule}`) ?? 1}: ${rule}` });
-    for (const [rule, count] of Object.entries(was))
-      for (let n = (is.get(rule) ?? 0) + 1; n <= count; n += 1) closed.push(itemOf(path, rule, n));
+    for (const [rule, count] of Object.entries(baseCounts))
+      for (let n = (currentCounts.get(rule) ?? 0) + 1; n <= count; n += 1) closed.push(lintItemId(path, rule, n));
   }
   return { closed, refused };
 }

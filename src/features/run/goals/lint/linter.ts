@@ -4,7 +4,7 @@
  */
 import { access, constants } from 'node:fs/promises';
 import { dirname, isAbsolute, join, relative } from 'node:path';
-import { type ChildEnd, runChild } from '../programs/child.ts';
+import { type ChildResult, runChild } from '../programs/child.ts';
 import type { LintCommand, ToolName } from './command.ts';
 
 /** The number of findings by file and rule. Paths are relative to the root of the checkout. */
@@ -19,9 +19,9 @@ export interface Report {
   readonly fixable: ReadonlySet<string> | null;
   readonly ms: number;
 }
-export type Asked = Report | { readonly ok: false; readonly why: string };
+export type LintResult = Report | { readonly ok: false; readonly why: string };
 
-interface Said {
+interface LintFinding {
   readonly path: string;
   readonly rule: string;
   readonly line: number;
@@ -32,7 +32,7 @@ interface Tool {
   readonly report: readonly string[];
   readonly fix: readonly string[];
   /** Parses the tool's output. Returns null if it is not a valid report. */
-  read(ended: ChildEnd): readonly Said[] | null;
+  read(ended: ChildResult): readonly LintFinding[] | null;
   /** True if the report does not say which findings are fixable. */
   readonly silentAboutFixes: boolean;
   readonly npm: boolean;
@@ -69,22 +69,22 @@ const STANDARD: Tool = {
   silentAboutFixes: true,
   npm: true,
   read: ({ stdout, code }) => {
-    const said = stdout.split('\n').flatMap((line) => {
+    const findings = stdout.split('\n').flatMap((line) => {
       const match = /^\s*(\S.*?):(\d+):\d+: .*?\(([^\s()]+)\)(?: \(warning\))?\s*$/.exec(line);
       return match === null ? [] : [{ path: match[1]!, rule: match[3]!, line: Number(match[2]) }];
     });
-    return code === 0 || said.length > 0 ? said : null;
+    return code === 0 || findings.length > 0 ? findings : null;
   },
 };
 
 const unformatted =
   (rule: string, pattern: RegExp): Tool['read'] =>
   ({ stdout, stderr, code }) => {
-    const said = `${stdout}\n${stderr}`.split('\n').flatMap((line) => {
+    const findings = `${stdout}\n${stderr}`.split('\n').flatMap((line) => {
       const match = pattern.exec(line);
       return match === null ? [] : [{ path: match[1]!.trim(), rule, line: 1 }];
     });
-    return code === 0 || (code === 1 && said.length > 0) ? said : null;
+    return code === 0 || (code === 1 && findings.length > 0) ? findings : null;
   };
 
 const TOOLS: Readonly<Record<ToolName, Tool>> = {
@@ -181,7 +181,7 @@ export class Linter {
   }
 
   /** The program as a user would type it in the linter's directory. */
-  get spelled(): string {
+  get displayCommand(): string {
     return `${this.#tool.npm ? 'npx ' : ''}${this.command.tool}`;
   }
 
@@ -190,7 +190,7 @@ export class Linter {
   }
 
   /** Lints `files`, or the paths in the repository's own command if `files` is null. */
-  async ask(files: readonly string[] | null, timeoutMs: number): Promise<Asked> {
+  async lint(files: readonly string[] | null, timeoutMs: number): Promise<LintResult> {
     const counts = new Map<string, Map<string, number>>();
     const lines = new Map<string, number>();
     const fixable = new Set<string>();
@@ -204,16 +204,16 @@ export class Linter {
           ok: false,
           why: ended.ended === 'timed-out' ? 'it timed out' : `it was stopped (${ended.ended})`,
         };
-      const said = this.#tool.read(ended);
-      if (said === null) return { ok: false, why: firstLine(ended) };
-      for (const { path, rule, line, fixable: can } of said) {
-        const own = this.#own(path);
-        if (own === null) continue;
-        const rules = counts.get(own) ?? new Map<string, number>();
-        counts.set(own, rules.set(rule, (rules.get(rule) ?? 0) + 1));
-        const key = `${own} ${rule}`;
+      const findings = this.#tool.read(ended);
+      if (findings === null) return { ok: false, why: firstLine(ended) };
+      for (const { path, rule, line, fixable: isFixable } of findings) {
+        const relativePath = this.#relativePath(path);
+        if (relativePath === null) continue;
+        const rules = counts.get(relativePath) ?? new Map<string, number>();
+        counts.set(relativePath, rules.set(rule, (rules.get(rule) ?? 0) + 1));
+        const key = `${relativePath} ${rule}`;
         if (!lines.has(key)) lines.set(key, line);
-        if (can === true) fixable.add(rule);
+        if (isFixable === true) fixable.add(rule);
       }
     }
     return { ok: true, counts, lines, fixable: this.#tool.silentAboutFixes ? null : fixable, ms };
@@ -241,7 +241,7 @@ export class Linter {
     return null;
   }
 
-  async #run(extra: readonly string[], files: readonly string[] | null, timeoutMs: number): Promise<ChildEnd | string> {
+  async #run(extra: readonly string[], files: readonly string[] | null, timeoutMs: number): Promise<ChildResult | string> {
     const bin = await this.#bin();
     if (bin === null) return `${this.command.tool} is not installed`;
     const below = this.directory === '' ? 0 : this.directory.length + 1;
@@ -257,28 +257,28 @@ export class Linter {
 
   async #bin(): Promise<string | null> {
     const name = this.command.tool.split(' ')[0]!;
-    const places: string[] = [];
+    const candidates: string[] = [];
     for (let at = join(this.#top, this.directory); ; at = dirname(at)) {
-      places.push(join(at, 'node_modules', '.bin', name), join(at, '.venv', 'bin', name), join(at, 'venv', 'bin', name));
+      candidates.push(join(at, 'node_modules', '.bin', name), join(at, '.venv', 'bin', name), join(at, 'venv', 'bin', name));
       if (at === this.#top || at === dirname(at)) break;
     }
     // Python tools are often installed globally, so search PATH for them. npm tools must come from the repository.
-    if (!this.#tool.npm) places.push(...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)));
-    for (const place of places)
+    if (!this.#tool.npm) candidates.push(...(process.env.PATH ?? '').split(':').map((directory) => join(directory, name)));
+    for (const candidate of candidates)
       if (
-        await access(place, constants.X_OK).then(
+        await access(candidate, constants.X_OK).then(
           () => true,
           () => false,
         )
       )
-        return place;
+        return candidate;
     return null;
   }
 
-  #own(path: string): string | null {
+  #relativePath(path: string): string | null {
     const from = isAbsolute(path) ? path : join(this.#top, this.directory, path);
-    const own = relative(this.#top, from);
-    return own.startsWith('..') ? null : own;
+    const relativePath = relative(this.#top, from);
+    return relativePath.startsWith('..') ? null : relativePath;
   }
 }
 
@@ -295,7 +295,7 @@ function json(text: string): unknown {
   }
 }
 
-function firstLine({ stderr, stdout, code }: ChildEnd): string {
+function firstLine({ stderr, stdout, code }: ChildResult): string {
   const lines = `${stderr}\n${stdout}`.split('\n').map((one) => one.trim());
   return (
     lines.find((one) => /error|cannot|could not|failed/i.test(one)) ??

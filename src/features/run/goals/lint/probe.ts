@@ -6,7 +6,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { programArgv } from '../programs/entry.ts';
-import { claimOf, counted, inDirectory, openProbe, type Probe, seconds, taskOf } from '../programs/probe.ts';
+import { literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CHANGES_BEHAVIOUR } from './behaviour.ts';
 import { lintCommand } from './command.ts';
@@ -20,7 +20,7 @@ const CLUSTER_FINDINGS_MAX = 200;
 const INPUT_MAX = 14_000;
 const NAMED_FILES_MAX = 5;
 /** Up to this many rules, findings are always grouped by rule, which is more informative than grouping by files. */
-const RULES_TOLD = 5;
+const RULES_LISTED_MAX = 5;
 
 interface Repair {
   readonly path: string;
@@ -32,11 +32,11 @@ interface Repair {
 const probe = openProbe();
 
 async function main({ question, note, left }: Probe): Promise<void> {
-  const asked = question.goal === 'lint';
-  const linters = await lintersOf(probe, asked);
+  const isExplicit = question.goal === 'lint';
+  const linters = await detectLinters(probe, isExplicit);
   if (linters.length === 0) {
     note(
-      asked
+      isExplicit
         ? 'no linter found (supported: eslint, oxlint, biome, standard, prettier, ruff, black)'
         : 'no check runs a linter with automatic fixes',
     );
@@ -54,16 +54,16 @@ async function main({ question, note, left }: Probe): Promise<void> {
       continue;
     }
     const began = performance.now();
-    const before = await linter.ask(null, left());
+    const before = await linter.lint(null, left());
     if (!before.ok) {
       note(`${name} could not be run: ${before.why}`);
       continue;
     }
     const found = [...before.counts.keys()].filter((path) => files.has(path));
     const total = sum(found.flatMap((path) => [...before.counts.get(path)!.values()]));
-    const without = asked ? [] : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
-    const hopeless = before.fixable !== null && [...before.fixable].every((rule) => without.includes(rule));
-    const repairs = total === 0 || hopeless ? [] : await tryRepairs(linter, before, found, without);
+    const without = isExplicit ? [] : CHANGES_BEHAVIOUR.filter((rule) => before.fixable?.has(rule) === true);
+    const hasNoFixes = before.fixable !== null && [...before.fixable].every((rule) => without.includes(rule));
+    const repairs = total === 0 || hasNoFixes ? [] : await tryRepairs(linter, before, found, without);
     if (typeof repairs === 'string') {
       note(`${name} could not apply its fixes: ${repairs}`);
       continue;
@@ -71,8 +71,8 @@ async function main({ question, note, left }: Probe): Promise<void> {
     if (without.length > 0)
       note(`${name}: fixes for ${without.join(', ')} may change behaviour and were skipped; --goal lint includes them`);
     if (repairs.length === 0) {
-      const rest = total === 0 ? 'no findings' : `${counted(total, 'finding')}, none with an automatic fix`;
-      note(`${name}: ${rest} (${seconds(performance.now() - began)})`);
+      const rest = total === 0 ? 'no findings' : `${formatCount(total, 'finding')}, none with an automatic fix`;
+      note(`${name}: ${rest} (${formatDuration(performance.now() - began)})`);
       continue;
     }
     report(linter, before, repairs, without, mends, question.goal);
@@ -80,22 +80,22 @@ async function main({ question, note, left }: Probe): Promise<void> {
 }
 
 /** A linter, and in `mends` the name of the check that runs it, if any. */
-interface Known {
+interface DetectedLinter {
   readonly linter: Linter;
   readonly mends: string | null;
 }
 
 /** Returns the linters that the checks run. For the explicit `lint` goal, also those that are configured but have no check. */
-async function lintersOf({ question, read }: Probe, asked: boolean): Promise<readonly Known[]> {
+async function detectLinters({ question, read }: Probe, isExplicit: boolean): Promise<readonly DetectedLinter[]> {
   const { workspace, checks } = question;
-  const known: Known[] = [];
+  const known: DetectedLinter[] = [];
   for (const check of checks) {
     const command = lintCommand(check.command);
     if (command !== null) known.push({ linter: new Linter(workspace, check.directory, command), mends: check.name });
     else if (/\b(?:eslint|oxlint|biome|standard|ruff)\b/.test(check.command))
       probe.note(`${check.name}: cannot extract the linter call from this command (${check.command})`);
   }
-  if (!asked) return known;
+  if (!isExplicit) return known;
   const has = (tool: string, directory: string): boolean =>
     known.some(({ linter }) => linter.command.tool === tool && linter.directory === directory);
   for (const [tool, settings, line] of SETTINGS)
@@ -139,18 +139,18 @@ async function tryRepairs(
     const changed: string[] = [];
     for (const [path, text] of texts) if ((await readFile(join(workspace, path), 'utf8')) !== text) changed.push(path);
     if (changed.length === 0) return [];
-    const after = await linter.ask(changed, probe.left());
+    const after = await linter.lint(changed, probe.left());
     if (!after.ok) return after.why;
     return changed.flatMap((path): Repair[] => {
-      const was = before.counts.get(path)!;
-      const is = after.counts.get(path) ?? new Map<string, number>();
-      const added = [...is].find(([rule, count]) => count > (was.get(rule) ?? 0));
+      const beforeCounts = before.counts.get(path)!;
+      const afterCounts = after.counts.get(path) ?? new Map<string, number>();
+      const added = [...afterCounts].find(([rule, count]) => count > (beforeCounts.get(rule) ?? 0));
       if (added !== undefined) {
         probe.note(`${path}: the automatic fix would add a finding of ${added[0]}; skipped`);
         return [];
       }
       const gone = new Map(
-        [...was].map(([rule, count]) => [rule, count - (is.get(rule) ?? 0)] as const).filter(([, count]) => count > 0),
+        [...beforeCounts].map(([rule, count]) => [rule, count - (afterCounts.get(rule) ?? 0)] as const).filter(([, count]) => count > 0),
       );
       return gone.size === 0 ? [] : [{ path, gone, count: sum(gone.values()) }];
     });
@@ -168,7 +168,7 @@ function report(
   goal: string,
 ): void {
   const { tool } = linter.command;
-  const clusters = clustersOf(repairs, linter, before, without);
+  const clusters = groupIntoTasks(repairs, linter, before, without);
   const byRule = new Map<string, Repair[]>();
   for (const repair of repairs) for (const rule of repair.gone.keys()) byRule.set(rule, [...(byRule.get(rule) ?? []), repair]);
   const show = (files: readonly Repair[]): string => {
@@ -177,25 +177,25 @@ function report(
     const flag = tool === 'prettier' || tool === 'black' ? ['--check'] : [];
     return inDirectory(
       linter.directory,
-      [linter.spelled, ...linter.command.options, ...flag, ...named]
+      [linter.displayCommand, ...linter.command.options, ...flag, ...named]
         .map((word, n) => (n === 0 ? word : shellWord(word)))
         .join(' '),
     );
   };
-  const where = (files: readonly Repair[]): string => (files.length === 1 ? files[0]!.path : counted(files.length, 'file'));
+  const where = (files: readonly Repair[]): string => (files.length === 1 ? files[0]!.path : formatCount(files.length, 'file'));
   // Group the findings by rule or by task, whichever gives the shorter list.
-  if (byRule.size <= Math.max(clusters.length, RULES_TOLD))
+  if (byRule.size <= Math.max(clusters.length, RULES_LISTED_MAX))
     for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
       const count = sum(files.map((file) => file.gone.get(rule)!));
       const first = files[0]!;
       const line = before.lines.get(`${first.path} ${rule}`) ?? null;
-      const said =
+      const title =
         rule === 'format'
-          ? `${counted(files.length, 'file')} not formatted by ${tool}`
-          : `${tool} can fix ${counted(count, 'finding')} of ${rule} in ${where(files)}`;
+          ? `${formatCount(files.length, 'file')} not formatted by ${tool}`
+          : `${tool} can fix ${formatCount(count, 'finding')} of ${rule} in ${where(files)}`;
       probe.finding({
         kind: 'fixable',
-        title: said,
+        title,
         detail: files
           .slice(0, 20)
           .map(
@@ -212,7 +212,7 @@ function report(
     for (const files of clusters)
       probe.finding({
         kind: 'fixable',
-        title: `${tool} can fix ${counted(sum(files.map(({ count }) => count)), 'finding')} in ${where(files)} (${rulesOf(files)})`,
+        title: `${tool} can fix ${formatCount(sum(files.map(({ count }) => count)), 'finding')} in ${where(files)} (${summarizeRules(files)})`,
         detail: files.map(({ path, count }) => `${path}: ${count}`).join('\n'),
         path: files.length === 1 ? files[0]!.path : null,
         line: null,
@@ -221,25 +221,25 @@ function report(
   clusters.forEach((files, n) => {
     const count = sum(files.map((file) => file.count));
     probe.task(
-      taskOf({
+      buildTask({
         id: `${goal}-${tool.replace(' ', '-')}${linter.directory === '' ? '' : `-${linter.directory.replaceAll('/', '-')}`}-${n + 1}`.slice(
           0,
           200,
         ),
-        title: `fix ${counted(count, `${tool} finding`)} in ${where(files)} (${rulesOf(files)})`.slice(0, 500),
+        title: `fix ${formatCount(count, `${tool} finding`)} in ${where(files)} (${summarizeRules(files)})`.slice(0, 500),
         text: `Fix the findings of ${tool} without changing behaviour:\n\n    ${show(files)}\n`,
-        claims: files.map(({ path }) => claimOf(path)),
+        claims: files.map(({ path }) => literalClaim(path)),
         rivals: ['lint-fix'],
         judge: programArgv(import.meta.url, './judge'),
         mends,
         estimate: Math.round(before.ms) + 1000,
-        input: JSON.stringify(jobOf(files, linter, before, without)),
+        input: JSON.stringify(buildJob(files, linter, before, without)),
       }),
     );
   });
 }
 
-function jobOf(files: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): LintJob {
+function buildJob(files: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): LintJob {
   return {
     directory: linter.directory,
     command: linter.command,
@@ -250,7 +250,7 @@ function jobOf(files: readonly Repair[], linter: Linter, before: Report, without
 }
 
 /** Groups files in path order into tasks that are small enough to review and fit the task contract. */
-function clustersOf(repairs: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): Repair[][] {
+function groupIntoTasks(repairs: readonly Repair[], linter: Linter, before: Report, without: readonly string[]): Repair[][] {
   const clusters: Repair[][] = [];
   for (const repair of repairs.toSorted((a, b) => (a.path < b.path ? -1 : 1))) {
     const last = clusters.at(-1);
@@ -259,18 +259,18 @@ function clustersOf(repairs: readonly Repair[], linter: Linter, before: Report, 
       last !== undefined &&
       next.length <= CLUSTER_FILES_MAX &&
       sum(next.map(({ count }) => count)) <= CLUSTER_FINDINGS_MAX &&
-      JSON.stringify(jobOf(next, linter, before, without)).length <= INPUT_MAX;
+      JSON.stringify(buildJob(next, linter, before, without)).length <= INPUT_MAX;
     if (fits) last.push(repair);
     else clusters.push([repair]);
   }
   return clusters;
 }
 
-function rulesOf(files: readonly Repair[]): string {
+function summarizeRules(files: readonly Repair[]): string {
   const counts = new Map<string, number>();
   for (const { gone } of files) for (const [rule, count] of gone) counts.set(rule, (counts.get(rule) ?? 0) + count);
   const rules = [...counts].toSorted((a, b) => b[1] - a[1]).map(([rule]) => rule);
-  return rules.length <= 3 ? rules.join(', ') : `${rules.slice(0, 3).join(', ')} and ${counted(rules.length - 3, 'more rule')}`;
+  return rules.length <= 3 ? rules.join(', ') : `${rules.slice(0, 3).join(', ')} and ${formatCount(rules.length - 3, 'more rule')}`;
 }
 
 function sum(numbers: Iterable<number>): number {

@@ -4,7 +4,7 @@
  */
 import type { Goal } from '../../goal-types.ts';
 import { programArgv } from '../programs/entry.ts';
-import { NOTHING, probeOf } from '../programs/plan.ts';
+import { EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 
 const PROBE_MS = 600_000;
 
@@ -12,23 +12,23 @@ export const mutants: Goal = {
   name: 'mutants',
   says: 'mutation score of the tests, and lines that they do not cover',
   unasked: true,
-  plan: ({ checks, mutants: asked }) =>
+  plan: ({ checks, mutants: isRequested }) =>
     Promise.resolve(
       checks.some(({ kind }) => kind === 'tests')
         ? {
-            ...NOTHING,
+            ...EMPTY_PLAN,
             probes: [
-              probeOf({
+              probeSpec({
                 name: 'mutants',
                 goal: 'mutants',
                 says: 'mutants that survive the tests',
                 argv: programArgv(import.meta.url, './probe'),
                 timeout: PROBE_MS,
                 when: 'last',
-                sandboxed: !asked,
+                sandboxed: !isRequested,
               }),
             ],
           }
-        : NOTHING,
+        : EMPTY_PLAN,
     ),
 };

@@ -4,14 +4,14 @@ import ts from 'typescript-classic';
 import { afterEach, describe, expect, it } from 'vitest';
 import { programArgv } from '../programs/entry.ts';
 import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
-import { applied, mutantsOf, sedOf } from './operators.ts';
-import { interval, sampleOf } from './sample.ts';
+import { applyMutant, generateMutants, sedScript } from './operators.ts';
+import { wilsonInterval, drawSample } from './sample.ts';
 
 let made: Fixture | null = null;
 afterEach(() => made?.remove());
 const probe = programArgv(import.meta.url, './probe');
 const says = (text: string, path = 'lib/a.js'): string[] =>
-  mutantsOf(ts, path, text).map((mutant) => `${mutant.line}: ${mutant.says}`);
+  generateMutants(ts, path, text).map((mutant) => `${mutant.line}: ${mutant.says}`);
 
 /** Ten places that its test watches, one that it does not, one that no test runs. */
 const WATCHED = `exports.sign = (n) => {
@@ -187,25 +187,25 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
     const text =
       "x === y && y === z || a.slice(1) === `b` && 'it' === \"s\"\nconst p = /a/ && { q: '&&' && r.s[0] === 0 }\nif (a) { return a.b(1) || c }\nreturn later\n";
     const wrapped = `function f () {\n${text}}\n`;
-    const all = mutantsOf(ts, 'a.js', wrapped);
+    const all = generateMutants(ts, 'a.js', wrapped);
     expect(all.length).toBeGreaterThan(12);
     for (const mutant of all) {
-      const script = sedOf(wrapped, mutant);
+      const script = sedScript(wrapped, mutant);
       if (script !== null)
-        expect(execFileSync('sed', [script], { input: wrapped, encoding: 'utf8' })).toBe(applied(wrapped, mutant));
+        expect(execFileSync('sed', [script], { input: wrapped, encoding: 'utf8' })).toBe(applyMutant(wrapped, mutant));
     }
   });
 
   it('are drawn alike for the same tree, without repetition, and their share has an interval that holds it', () => {
     fc.assert(
       fc.property(fc.uniqueArray(fc.integer(), { maxLength: 80 }), fc.nat(40), fc.nat(), (all, count, seed) => {
-        const sample = sampleOf(all, count, seed);
-        expect(sample).toEqual(sampleOf(all, count, seed));
+        const sample = drawSample(all, count, seed);
+        expect(sample).toEqual(drawSample(all, count, seed));
         expect([new Set(sample).size, sample.every((one) => all.includes(one))]).toEqual([Math.min(count, all.length), true]);
       }),
     );
-    expect(interval(25, 30).map((share) => Math.round(100 * share))).toEqual([66, 93]);
-    expect(interval(30, 30)[1]).toBe(1);
-    expect(interval(0, 30)[0]).toBe(0);
+    expect(wilsonInterval(25, 30).map((share) => Math.round(100 * share))).toEqual([66, 93]);
+    expect(wilsonInterval(30, 30)[1]).toBe(1);
+    expect(wilsonInterval(0, 30)[0]).toBe(0);
   });
 });

@@ -37,14 +37,14 @@ const FILE_CHARS_MAX = 400_000;
 
 const LOGGING =
   /^(?:console|log|logger|debug|debuglog|trace|warn|warning|process\.emitWarning|assert)\b|\b(?:debug|trace|info|warn|emitWarning|deprecate\w*)$/i;
-const SURROUNDINGS =
+const ENVIRONMENT_CHECK =
   /\bprocess\.(?:platform|env|versions?|arch|stdout|stderr)\b|\bNODE_ENV\b|\bis(?:Windows|Win|Node\w*|Browser)\b|\bos\.platform\b/i;
 /** Names that suggest caching. Skipping a cache lookup changes only speed, not results. */
-const REMEMBERED = /cache|memo|seen|visited/i;
+const CACHE_NAME = /cache|memo|seen|visited/i;
 /** Callback-like names. The value of `return done(err)` is normally unused. */
 const CALLBACK =
   /(?:^|\.)(?:cb|callback|done|next|resolve|reject|fn|emit|send|end|nextTick|queueMicrotask|setImmediate|setTimeout|destroy)$/i;
-const IGNORED = /(?:istanbul|c8|v8|node:coverage)\s+(ignore|disable|enable)(?:\s+(next|start|stop|else|if|file))?(?:\s+(\d+))?/g;
+const COVERAGE_COMMENT = /(?:istanbul|c8|v8|node:coverage)\s+(ignore|disable|enable)(?:\s+(next|start|stop|else|if|file))?(?:\s+(\d+))?/g;
 
 const SWAPS: Readonly<Record<string, string>> = {
   '===': '!==',
@@ -62,7 +62,7 @@ const SWAPS: Readonly<Record<string, string>> = {
 };
 
 /** Returns all mutants of a file in source order. Never throws. A file that does not parse has none. */
-export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
+export function generateMutants(parser: Ts, path: string, text: string): Mutant[] {
   if (text.length > FILE_CHARS_MAX) return [];
   const kind = /\.[cm]?tsx?$/.test(path)
     ? path.endsWith('x')
@@ -78,15 +78,15 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
   return found.toSorted((a, b) => a.start - b.start);
 
   function visit(node: ts.Node): void {
-    if (skipped(node)) return;
-    if (parser.isBinaryExpression(node)) binary(node);
-    else if (node.kind === K.TrueKeyword || node.kind === K.FalseKeyword) constant(node);
-    else if (parser.isReturnStatement(node)) returned(node);
-    else if (parser.isNumericLiteral(node)) number(node);
+    if (isExcluded(node)) return;
+    if (parser.isBinaryExpression(node)) mutateBinary(node);
+    else if (node.kind === K.TrueKeyword || node.kind === K.FalseKeyword) mutateBoolean(node);
+    else if (parser.isReturnStatement(node)) mutateReturn(node);
+    else if (parser.isNumericLiteral(node)) mutateNumber(node);
     parser.forEachChild(node, visit);
   }
 
-  function skipped(node: ts.Node): boolean {
+  function isExcluded(node: ts.Node): boolean {
     if (parser.isTypeNode(node) && !parser.isExpressionWithTypeArguments(node)) return true;
     if (
       parser.isImportDeclaration(node) ||
@@ -109,25 +109,25 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     return parser.isIfStatement(node) && /\b(?:debug|verbose|logger)\b/i.test(node.expression.getText(source));
   }
 
-  function binary(node: ts.BinaryExpression): void {
+  function mutateBinary(node: ts.BinaryExpression): void {
     const from = node.operatorToken.getText(source);
     const to = SWAPS[from];
     if (to === undefined) return;
     const left = node.left.getText(source);
     const right = node.right.getText(source);
-    if (SURROUNDINGS.test(left) || SURROUNDINGS.test(right)) return;
+    if (ENVIRONMENT_CHECK.test(left) || ENVIRONMENT_CHECK.test(right)) return;
     if ((from === '+' || from === '-') && !isArithmetic(node)) return;
-    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinimum(node, left, right) || isDecided(node, left, right))) return;
+    if (/^[<>]=?$/.test(from) && (isLoopBound(node) || isMinimum(node, left, right) || isEqualityHandled(node, left, right))) return;
     add(node.operatorToken, to, `${from} were ${to}`, 1, node);
   }
 
   /** Whether a `+` or `-` is numeric. Replacing `+` with `-` in a string concatenation is not a realistic mistake. */
   function isArithmetic(node: ts.BinaryExpression): boolean {
-    const texts = (part: ts.Expression): boolean =>
+    const isStringLike = (part: ts.Expression): boolean =>
       parser.isStringLiteralLike(part) ||
       parser.isTemplateExpression(part) ||
-      (parser.isParenthesizedExpression(part) && texts(part.expression)) ||
-      (parser.isBinaryExpression(part) && (texts(part.left) || texts(part.right))) ||
+      (parser.isParenthesizedExpression(part) && isStringLike(part.expression)) ||
+      (parser.isBinaryExpression(part) && (isStringLike(part.left) || isStringLike(part.right))) ||
       (parser.isCallExpression(part) &&
         /(?:toString|join|slice|String|concat|repeat|replace|stringify|trim|toFixed|padStart|padEnd)$/.test(
           part.expression.getText(source),
@@ -139,7 +139,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     const numeric = (part: ts.Expression): boolean =>
       parser.isNumericLiteral(part) ||
       /(?:length|size|count|index|idx|offset|pos|position|start|end|num|len|\bi|\bj|\bn)$/i.test(part.getText(source));
-    return !texts(whole as ts.Expression) && (numeric(node.left) || numeric(node.right));
+    return !isStringLike(whole as ts.Expression) && (numeric(node.left) || numeric(node.right));
   }
 
   /** Loop bounds are skipped, because one extra step past the end of a list or string usually has no effect. */
@@ -169,7 +169,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
    * Whether an earlier test in the function, such as `if (n === 0) return`, already handles equality, making `n < 0` and `n <= 0`
    * equivalent.
    */
-  function isDecided(node: ts.Node, left: string, right: string): boolean {
+  function isEqualityHandled(node: ts.Node, left: string, right: string): boolean {
     let scope: ts.Node = node.parent;
     while (!parser.isFunctionLike(scope) && !parser.isSourceFile(scope)) scope = scope.parent;
     const before = text.slice(scope.getStart(source), node.getStart(source));
@@ -179,7 +179,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
         [`${left} ${operator}`, `${right} ${operator}`].some(
           (start) =>
             before.includes(start) &&
-            new RegExp(`=\\s*${escaped(start.startsWith(left) ? right : left)}(?![\\w.(\\[])`).test(
+            new RegExp(`=\\s*${escapeRegExp(start.startsWith(left) ? right : left)}(?![\\w.(\\[])`).test(
               before.slice(before.indexOf(start)),
             ),
         ),
@@ -187,20 +187,20 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     );
   }
 
-  function constant(node: ts.Node): void {
+  function mutateBoolean(node: ts.Node): void {
     const { parent } = node;
     const name = parser.isPropertyAssignment(parent) ? parent.name.getText(source) : '';
     // Property descriptor flags and similar markers rarely affect tested behaviour.
     if (
       /^(?:enumerable|configurable|writable|__esModule|strict|recursive)$/.test(name) ||
-      SURROUNDINGS.test(parent.getText(source).slice(0, 500))
+      ENVIRONMENT_CHECK.test(parent.getText(source).slice(0, 500))
     )
       return;
     const to = node.kind === K.TrueKeyword ? 'false' : 'true';
     add(node, to, `${node.getText(source)} were ${to}`, 2);
   }
 
-  function returned(node: ts.ReturnStatement): void {
+  function mutateReturn(node: ts.ReturnStatement): void {
     const guard = parser.isIfStatement(node.parent)
       ? node.parent
       : parser.isBlock(node.parent) && parser.isIfStatement(node.parent.parent) && node.parent.statements.at(-1) === node
@@ -209,7 +209,7 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
     const value = node.expression?.getText(source) ?? '';
     if (guard !== null && guard.elseStatement === undefined && isFollowed(guard)) {
       const condition = guard.expression.getText(source);
-      if (REMEMBERED.test(condition) || REMEMBERED.test(value) || SURROUNDINGS.test(condition)) return;
+      if (CACHE_NAME.test(condition) || CACHE_NAME.test(value) || ENVIRONMENT_CHECK.test(condition)) return;
       // A guard such as `if (Array.isArray(list)) return list` is a shortcut, and the remaining code often gives the same result.
       if (node.expression !== undefined && parser.isIdentifier(node.expression) && condition.includes(value)) return;
       add(node, ';', 'the early return were gone', 2);
@@ -233,18 +233,18 @@ export function mutantsOf(parser: Ts, path: string, text: string): Mutant[] {
   }
 
   /** Mutates a one-digit index or length, as in `x.slice(1)` or `x.length === 3`. */
-  function number(node: ts.NumericLiteral): void {
+  function mutateNumber(node: ts.NumericLiteral): void {
     const { parent } = node;
     if (!/^[0-9]$/.test(node.text) || node.getText(source) !== node.text) return;
     const compared =
       parser.isBinaryExpression(parent) &&
       /^[!=]==?$/.test(parent.operatorToken.getText(source)) &&
       /(?:length|size|charCodeAt\(.*\)|indexOf\(.*\))$/.test(parent.left.getText(source));
-    const cut =
+    const isIndexArgument =
       parser.isCallExpression(parent) &&
       /\.(?:slice|substring|substr|charAt|charCodeAt|codePointAt|at|splice|subarray)$/.test(parent.expression.getText(source));
     const to = String(Number(node.text) + 1);
-    if (compared || cut) add(node, to, `${node.text} were ${to}`, 1);
+    if (compared || isIndexArgument) add(node, to, `${node.text} were ${to}`, 1);
   }
 
   function add(node: ts.Node, to: string, says: string, rank: Mutant['rank'], within: ts.Node = node): void {
@@ -275,10 +275,10 @@ function ignoredLines(text: string): (line: number) => boolean {
   let open = false;
   lines.forEach((line, n) => {
     if (open) out.add(n);
-    for (const [, verb, what, count] of line.matchAll(IGNORED)) {
+    for (const [, directive, what, count] of line.matchAll(COVERAGE_COMMENT)) {
       if (what === 'file') for (let i = 0; i < lines.length; i += 1) out.add(i);
-      else if (what === 'start' || verb === 'disable') open = true;
-      else if (what === 'stop' || verb === 'enable') open = false;
+      else if (what === 'start' || directive === 'disable') open = true;
+      else if (what === 'stop' || directive === 'enable') open = false;
       else for (let i = n; i <= n + (count === undefined ? blockLength(lines, n + 1) : Number(count)); i += 1) out.add(i);
     }
   });
@@ -299,11 +299,11 @@ function blockLength(lines: readonly string[], from: number): number {
   return n;
 }
 
-function escaped(words: string): string {
+function escapeRegExp(words: string): string {
   return words.replaceAll(/[.*+?^${}()|[\]\\]/g, '\\$&');
 }
 
-export function applied(text: string, mutant: Mutant): string {
+export function applyMutant(text: string, mutant: Mutant): string {
   return text.slice(0, mutant.start) + mutant.to + text.slice(mutant.end);
 }
 
@@ -311,7 +311,7 @@ export function applied(text: string, mutant: Mutant): string {
  * Returns a sed script that applies the mutant by replacing the n-th occurrence of its text in the line. Returns null if sed
  * could not address that occurrence.
  */
-export function sedOf(text: string, mutant: Mutant): string | null {
+export function sedScript(text: string, mutant: Mutant): string | null {
   const begin = text.lastIndexOf('\n', mutant.start - 1) + 1;
   const end = text.indexOf('\n', mutant.end);
   const line = text.slice(begin, end < 0 ? text.length : end);

@@ -1,19 +1,19 @@
 /**
  * The probe program of the `mutants` goal. It injects small faults ("mutants") to measure the mutation score, reported as
- * `detection-power`. It also reports, as `unwatched` findings, lines in the most frequently changed files where no test detects a
+ * `detection-power`. It also reports, as `reportUndetected` findings, lines in the most frequently changed files where no test detects a
  * fault. It modifies only its private checkout, one file at a time.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { narrow, testFiles } from '../../io/checks/for-programs.ts';
-import { notIgnored } from '../programs/linted.ts';
-import { type Check, claimOf, counted, inDirectory, openProbe, type Probe, seconds, taskOf } from '../programs/probe.ts';
+import { withoutLintIgnored } from '../programs/linted.ts';
+import { type Check, literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { isSource, seesTypesAlone } from '../programs/sources.ts';
-import { type Mutant, mutantsOf, sedOf } from './operators.ts';
-import { interval, sampleOf, seedOf } from './sample.ts';
+import { isSource, isTypeOnlyCheck } from '../programs/sources.ts';
+import { type Mutant, generateMutants, sedScript } from './operators.ts';
+import { wilsonInterval, drawSample, hashSeed } from './sample.ts';
 import { listingNote } from './listing-note.ts';
-import { type Fate, reachable, Trials } from './trial.ts';
+import { type MutantOutcome, supportsCoverage, MutantRunner } from './trial.ts';
 
 /** Large enough for a confidence interval that distinguishes 70 % from 95 %. */
 const SAMPLE = 30;
@@ -21,7 +21,7 @@ const SAMPLE_MIN = 10;
 /** Keeps the list short enough to read in one go. */
 const FINDINGS_MAX = 10;
 const FINDINGS_PER_FILE = 4;
-const WATCHED_FILES = 5;
+const HOT_FILES_MAX = 5;
 /** Mutants to try per rank when looking for those findings. Most mutants are killed. */
 const TRIES_MAX = 60;
 /** In a larger repository, only the first files in tree order are mutated. */
@@ -31,18 +31,18 @@ const probe = openProbe();
 
 async function main({ question, note, left, read, baseline }: Probe): Promise<void> {
   const checks = question.checks.filter((check) => check.kind === 'tests');
-  const green = checks.filter((check) => baseline(check)?.status === 'green');
+  const passing = checks.filter((check) => baseline(check)?.status === 'green');
   // A failing test check might be the one that would detect a mutant, so all test checks must pass.
-  const silent = checks.filter((check) => !green.includes(check)).map(({ name }) => name);
-  if (green.length === 0 || silent.length > 0) {
-    unmeasured(checks.length === 0 ? 'no check runs tests' : `${silent.join(', ')}: does not pass on the base commit`);
+  const notPassing = checks.filter((check) => !passing.includes(check)).map(({ name }) => name);
+  if (passing.length === 0 || notPassing.length > 0) {
+    reportUnmeasured(checks.length === 0 ? 'no check runs tests' : `${notPassing.join(', ')}: does not pass on the base commit`);
     return;
   }
   // Do not start unless there is time for one unmodified run with coverage, plus ten mutants that each run part of the suite.
-  const running = green.filter((check) => !seesTypesAlone(check));
-  const known = running.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
-  if (known * (running.every(reachable) ? 1.6 : 3) > left()) {
-    unmeasured(`the tests take ${seconds(known)}, and ${seconds(Math.max(0, left()))} were left`);
+  const running = passing.filter((check) => !isTypeOnlyCheck(check));
+  const baselineMs = running.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
+  if (baselineMs * (running.every(supportsCoverage) ? 1.6 : 3) > left()) {
+    reportUnmeasured(`the tests take ${formatDuration(baselineMs)}, and ${formatDuration(Math.max(0, left()))} were left`);
     return;
   }
   const parser = await import('typescript-classic').then(
@@ -50,104 +50,104 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     () => null,
   );
   if (parser === null) {
-    unmeasured('the parser is not installed');
+    reportUnmeasured('the parser is not installed');
     return;
   }
-  const sources = await notIgnored(question.workspace, '', question.files.filter(isSource));
+  const sources = await withoutLintIgnored(question.workspace, '', question.files.filter(isSource));
   const others = question.files.filter((path) => /\.(?:py|go|rs|java|rb)$/.test(path)).length;
   if (others > 0)
     note(
-      `mutants: only JavaScript and TypeScript are mutated; ${counted(others, 'file')} in other languages ${others === 1 ? 'was' : 'were'} skipped`,
+      `mutants: only JavaScript and TypeScript are mutated; ${formatCount(others, 'file')} in other languages ${others === 1 ? 'was' : 'were'} skipped`,
     );
   const texts = new Map<string, string>();
   for (const path of sources.slice(0, SOURCES_MAX)) texts.set(path, (await read(path)) ?? '');
   if (sources.length > SOURCES_MAX) note(`mutants: only the first ${SOURCES_MAX} of ${sources.length} source files were mutated`);
-  const all = [...texts].flatMap(([path, text]) => mutantsOf(parser, path, text));
+  const all = [...texts].flatMap(([path, text]) => generateMutants(parser, path, text));
   if (all.length < SAMPLE_MIN) {
-    unmeasured(
-      sources.length === 0 ? 'no JavaScript or TypeScript source files' : `only ${counted(all.length, 'possible mutant')}`,
+    reportUnmeasured(
+      sources.length === 0 ? 'no JavaScript or TypeScript source files' : `only ${formatCount(all.length, 'possible mutant')}`,
     );
     return;
   }
-  const sample = sampleOf(all, SAMPLE, seedOf([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')));
-  const { files: busy, why } = await busiest(probe, [...texts.keys()]);
-  const wanted = candidates(all, busy, sample);
+  const sample = drawSample(all, SAMPLE, hashSeed([...texts].map(([path, text]) => `${path}\0${text.length}`).join('\n')));
+  const { files: hotFiles, why } = await mostChangedFiles(probe, [...texts.keys()]);
+  const wanted = extraCandidates(all, hotFiles, sample);
 
-  const trials = await Trials.open(question.workspace, running, question.files, [...sample, ...wanted], left);
+  const trials = await MutantRunner.open(question.workspace, running, question.files, [...sample, ...wanted], left);
   if (typeof trials === 'string') {
-    unmeasured(trials);
+    reportUnmeasured(trials);
     return;
   }
   try {
-    const fates = new Map<Mutant, Fate>();
-    await trials.all(sample, (mutant, fate) => {
-      fates.set(mutant, fate);
-      probe.progress(fates.size, sample.length);
+    const outcomes = new Map<Mutant, MutantOutcome>();
+    await trials.tryAll(sample, (mutant, fate) => {
+      outcomes.set(mutant, fate);
+      probe.progress(outcomes.size, sample.length);
     });
-    power(
-      sample.filter((mutant) => fates.has(mutant)).map((mutant) => fates.get(mutant)!.fate),
+    reportMutationScore(
+      sample.filter((mutant) => outcomes.has(mutant)).map((mutant) => outcomes.get(mutant)!.fate),
       running,
       trials.wholeMs,
     );
 
-    const told = { all: 0, byFile: new Map<string, number>(), lines: new Set<string>() };
-    const full = (path: string): boolean => (told.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
-    const tell = (mutant: Mutant, fate: Fate): void => {
-      fates.set(mutant, fate);
-      if (fate.fate === 'killed' || fate.fate === 'undecided' || told.all >= FINDINGS_MAX || full(mutant.path)) return;
+    const reported = { all: 0, byFile: new Map<string, number>(), lines: new Set<string>() };
+    const full = (path: string): boolean => (reported.byFile.get(path) ?? 0) >= FINDINGS_PER_FILE;
+    const consider = (mutant: Mutant, fate: MutantOutcome): void => {
+      outcomes.set(mutant, fate);
+      if (fate.fate === 'killed' || fate.fate === 'undecided' || reported.all >= FINDINGS_MAX || full(mutant.path)) return;
       const at = `${mutant.path}:${mutant.line}`;
-      if (told.lines.has(at) || (mutant.rank > 1 && fate.fate !== 'unreached')) return;
-      if (!unwatched(mutant, fate, texts.get(mutant.path)!, why.get(mutant.path) ?? '', running)) return;
-      told.all += 1;
-      told.lines.add(at);
-      told.byFile.set(mutant.path, (told.byFile.get(mutant.path) ?? 0) + 1);
+      if (reported.lines.has(at) || (mutant.rank > 1 && fate.fate !== 'unreached')) return;
+      if (!reportUndetected(mutant, fate, texts.get(mutant.path)!, why.get(mutant.path) ?? '', running)) return;
+      reported.all += 1;
+      reported.lines.add(at);
+      reported.byFile.set(mutant.path, (reported.byFile.get(mutant.path) ?? 0) + 1);
     };
     const lines = new Set<string>();
     for (const mutant of sample) {
-      const fate = fates.get(mutant);
-      if (fate === undefined || !busy.includes(mutant.path)) continue;
+      const fate = outcomes.get(mutant);
+      if (fate === undefined || !hotFiles.includes(mutant.path)) continue;
       lines.add(`${mutant.path}:${mutant.line}`);
-      tell(mutant, fate);
+      consider(mutant, fate);
     }
-    const fromSample = told.all;
+    const fromSample = reported.all;
     const rest = wanted.filter(
       (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || trials.isUnreached(mutant)),
     );
     let tried = 0;
-    await trials.all(
+    await trials.tryAll(
       rest,
       (mutant, fate) => {
         tried += 1;
         probe.progress(tried, rest.length);
-        tell(mutant, fate);
+        consider(mutant, fate);
       },
-      () => told.all >= FINDINGS_MAX,
+      () => reported.all >= FINDINGS_MAX,
     );
-    const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(fates.get(mutant)?.fate ?? '')).length;
-    const listing = listingNote(survived, fromSample, told.all - fromSample);
+    const survived = sample.filter((mutant) => ['survived', 'unreached'].includes(outcomes.get(mutant)?.fate ?? '')).length;
+    const listing = listingNote(survived, fromSample, reported.all - fromSample);
     if (listing !== null) note(listing);
-    if (told.all < FINDINGS_MAX && tried > 0 && tried < rest.length)
-      note(`mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${busy.join(', ')}`);
-    if (told.all === 0 && tried + lines.size >= SAMPLE_MIN)
-      note(`the tests killed all ${counted(tried + lines.size, 'mutant')} tried in ${busy.join(', ')}`);
+    if (reported.all < FINDINGS_MAX && tried > 0 && tried < rest.length)
+      note(`mutants outside the sample: ${tried} of ${rest.length} tried before the time limit, in ${hotFiles.join(', ')}`);
+    if (reported.all === 0 && tried + lines.size >= SAMPLE_MIN)
+      note(`the tests killed all ${formatCount(tried + lines.size, 'mutant')} tried in ${hotFiles.join(', ')}`);
   } finally {
     await trials.close();
   }
 }
 
-function unmeasured(why: string): void {
+function reportUnmeasured(why: string): void {
   probe.note(`mutation score: not measured (${why})`);
 }
 
-function power(fates: readonly Fate['fate'][], checks: readonly Check[], wholeMs: number): void {
-  const killed = fates.filter((fate) => fate === 'killed').length;
-  const { length } = fates;
+function reportMutationScore(outcomes: readonly MutantOutcome['fate'][], checks: readonly Check[], wholeMs: number): void {
+  const killed = outcomes.filter((fate) => fate === 'killed').length;
+  const { length } = outcomes;
   if (length < SAMPLE_MIN) {
-    unmeasured(`time for ${length} of the ${SAMPLE_MIN} mutants required; one run of the tests takes ${seconds(wholeMs)}`);
+    reportUnmeasured(`time for ${length} of the ${SAMPLE_MIN} mutants required; one run of the tests takes ${formatDuration(wholeMs)}`);
     return;
   }
   const percent = Math.round((100 * killed) / length);
-  const [low, high] = interval(killed, length).map((share) => Math.round(100 * share));
+  const [low, high] = wilsonInterval(killed, length).map((share) => Math.round(100 * share));
   probe.measure({
     name: 'detection-power',
     value: percent,
@@ -160,18 +160,18 @@ function power(fates: readonly Fate['fate'][], checks: readonly Check[], wholeMs
  * Reports an undetected mutant as a finding, with a task to write a test for it. Returns false if no one-line shell command can
  * reproduce it.
  */
-function unwatched(mutant: Mutant, fate: Fate, text: string, why: string, checks: readonly Check[]): boolean {
-  const script = sedOf(text, mutant);
+function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why: string, checks: readonly Check[]): boolean {
+  const script = sedScript(text, mutant);
   if (script === null) return false;
   const check = checks[0]!;
   const file = shellWord(mutant.path);
-  const run = inDirectory(check.directory, spelled(check));
+  const run = inDirectory(check.directory, displayCommand(check));
   const change = `sed -i.orig ${shellWord(script)} ${file}`;
   const restore = `mv ${file}.orig ${file}`;
   const code = text.split('\n')[mutant.line - 1]!.trim().slice(0, 200);
   const at = `${mutant.path}:${mutant.line}`;
   const unreached = fate.fate === 'unreached';
-  const title = unreached ? `${at}: no test runs ${short(mutant.within)}` : `${at}: no test would fail if ${mutant.says}`;
+  const title = unreached ? `${at}: no test runs ${formatCode(mutant.within)}` : `${at}: no test would fail if ${mutant.says}`;
   const ran =
     fate.fate === 'survived' && fate.ran !== null
       ? `${fate.ran === 1 ? 'The test file that runs it passes' : `All ${fate.ran} test files that run it pass`} with the change.`
@@ -187,12 +187,12 @@ function unwatched(mutant: Mutant, fate: Fate, text: string, why: string, checks
   const tests = checks.flatMap((one) => testFiles(one, probe.question.files) ?? []);
   const roots = [...new Set(tests.map((path) => path.slice(0, path.lastIndexOf('/') + 1)))];
   probe.task(
-    taskOf({
+    buildTask({
       id: `unwatched-${mutant.path.replaceAll(/[^\w.-]+/g, '-')}-${mutant.line}`.slice(0, 200),
-      title: `write a test that fails when ${now(mutant)} at ${at}`.slice(0, 500),
-      text: `Line ${mutant.line} of ${mutant.path} is\n\n    ${code}\n\n${unreached ? `No test runs ${short(mutant.within)}.` : `No test fails when ${now(mutant)}.`} Write a test that passes now and fails with that change; do not change ${mutant.path}. To try it:\n\n    ${change} && ${run}; ${restore}\n`,
+      title: `write a test that fails when ${describeMutant(mutant)} at ${at}`.slice(0, 500),
+      text: `Line ${mutant.line} of ${mutant.path} is\n\n    ${code}\n\n${unreached ? `No test runs ${formatCode(mutant.within)}.` : `No test fails when ${describeMutant(mutant)}.`} Write a test that passes now and fails with that change; do not change ${mutant.path}. To try it:\n\n    ${change} && ${run}; ${restore}\n`,
       claims:
-        roots.length === 0 ? ['test/**'] : roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${claimOf(root)}**`)),
+        roots.length === 0 ? ['test/**'] : roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
       checks: [`${change} && { ${run}; s=$?; ${restore}; test $s -ne 0; }`],
       estimate: 120_000,
     }),
@@ -200,17 +200,17 @@ function unwatched(mutant: Mutant, fate: Fate, text: string, why: string, checks
   return true;
 }
 
-function short(code: string): string {
+function formatCode(code: string): string {
   return `\`${code.length > 80 ? `${code.slice(0, 79)}…` : code}\``;
 }
 
 /** Describes a mutant in the present tense: `< were <=` becomes `< is <=`. */
-function now(mutant: Mutant): string {
+function describeMutant(mutant: Mutant): string {
   return mutant.says.replace(' were ', ' is ');
 }
 
 /** Returns the test command as a user would type it, without coverage wrappers. */
-function spelled(check: Check): string {
+function displayCommand(check: Check): string {
   const line = narrow(check, null) ?? check.command;
   return /^(?:\w+=\S*\s+)*(?:node|npm|pnpm|yarn|npx|sh|make|python3?|pytest)\b/.test(line)
     ? line
@@ -220,7 +220,7 @@ function spelled(check: Check): string {
 /**
  * Returns the files changed most often in the last 90 days, breaking ties by size, each with a sentence that explains the choice.
  */
-async function busiest(
+async function mostChangedFiles(
   { question, read }: Probe,
   sources: readonly string[],
 ): Promise<{ files: readonly string[]; why: ReadonlyMap<string, string> }> {
@@ -233,19 +233,19 @@ async function busiest(
     );
   const ordered = sources
     .toSorted((a, b) => (changes.get(b) ?? 0) - (changes.get(a) ?? 0) || size.get(b)! - size.get(a)!)
-    .slice(0, WATCHED_FILES);
-  const told = (path: string): string => {
+    .slice(0, HOT_FILES_MAX);
+  const explain = (path: string): string => {
     const count = changes.get(path) ?? 0;
     return count < 2 ? '' : `${path} changed in ${count} commits of the last 90 days.`;
   };
-  return { files: ordered, why: new Map(ordered.map((path) => [path, told(path)])) };
+  return { files: ordered, why: new Map(ordered.map((path) => [path, explain(path)])) };
 }
 
 /**
  * Picks further mutants to try, one per line, alternating between files. Rank 1 comes first. Rank 2 is reported only if no test
  * reaches it.
  */
-function candidates(all: readonly Mutant[], files: readonly string[], sample: readonly Mutant[]): readonly Mutant[] {
+function extraCandidates(all: readonly Mutant[], files: readonly string[], sample: readonly Mutant[]): readonly Mutant[] {
   const sampled = new Set(sample.map(({ path, line }) => `${path}:${line}`));
   const lines = new Map<string, Mutant>();
   for (const mutant of all) {
@@ -255,7 +255,7 @@ function candidates(all: readonly Mutant[], files: readonly string[], sample: re
   return ([1, 2] as const).flatMap((rank) => {
     const queues = files.map((path) => {
       const own = [...lines.values()].filter((mutant) => mutant.path === path && mutant.rank === rank);
-      return sampleOf(own, TRIES_MAX, seedOf(path));
+      return drawSample(own, TRIES_MAX, hashSeed(path));
     });
     const taken: Mutant[] = [];
     for (let n = 0; n < TRIES_MAX; n += 1) for (const queue of queues) if (n < queue.length) taken.push(queue[n]!);

@@ -19,7 +19,7 @@ interface Script {
 const REPORT_BYTES_MAX = 64 * 1024 * 1024;
 const POLL_MS = 250;
 
-export class Reach {
+export class MutantCoverage {
   readonly #directory: string;
   readonly #byUrl = new Map<string, Mutant[]>();
   readonly #tests: ReadonlyMap<string, string>;
@@ -34,7 +34,7 @@ export class Reach {
   /** Files with mutants that some process loaded. */
   readonly #loaded = new Set<string>();
   #reports = 0;
-  #lost = false;
+  #hasLostReports = false;
   #timer: ReturnType<typeof setInterval> | null = null;
   #reading: Promise<void> = Promise.resolve();
 
@@ -68,21 +68,21 @@ export class Reach {
 
   /** True if no report was lost and every test file ran in its own process, so that only child processes remain unattributed. */
   get exact(): boolean {
-    return !this.#lost && this.#tests.size > 0 && this.#seen.size === this.#tests.size;
+    return !this.#hasLostReports && this.#tests.size > 0 && this.#seen.size === this.#tests.size;
   }
 
   /** Returns the test files that execute the mutant, and whether an unattributed process does too. */
-  of(mutant: Mutant): { readonly tests: readonly string[]; readonly elsewhere: boolean } {
+  executedBy(mutant: Mutant): { readonly tests: readonly string[]; readonly elsewhere: boolean } {
     return { tests: [...(this.#reached.get(mutant) ?? [])], elsewhere: this.#elsewhere.has(mutant) };
   }
 
   /** True if the tests load some of the source files directly, but never this one. */
-  ignores(path: string): boolean {
-    return !this.#lost && this.#loaded.size > 0 && !this.#loaded.has(path);
+  neverLoads(path: string): boolean {
+    return !this.#hasLostReports && this.#loaded.size > 0 && !this.#loaded.has(path);
   }
 
   /** True if the tests run Node but load none of the source files directly. They may be running compiled output instead. */
-  get isBlind(): boolean {
+  get loadsNoSources(): boolean {
     return this.#reports > 0 && this.#loaded.size === 0;
   }
 
@@ -90,21 +90,21 @@ export class Reach {
     for (const name of await readdir(this.#directory).catch(() => [])) {
       const path = join(this.#directory, name);
       const text = await readFile(path, 'utf8').catch(() => '');
-      if (text.length > REPORT_BYTES_MAX) this.#lost = true;
+      if (text.length > REPORT_BYTES_MAX) this.#hasLostReports = true;
       else if (text.endsWith('}')) {
         try {
-          this.#take((JSON.parse(text) as { result: Script[] }).result);
+          this.#addReport((JSON.parse(text) as { result: Script[] }).result);
         } catch {
           if (!last) continue; // the report is still being written
-          this.#lost = true;
+          this.#hasLostReports = true;
         }
       } else if (!last) continue;
-      else this.#lost = true;
+      else this.#hasLostReports = true;
       await rm(path, { force: true });
     }
   }
 
-  #take(scripts: readonly Script[]): void {
+  #addReport(scripts: readonly Script[]): void {
     this.#reports += 1;
     const own = scripts.flatMap(({ url }) => this.#tests.get(url) ?? []);
     const test = own.length === 1 ? own[0]! : null;
@@ -112,7 +112,7 @@ export class Reach {
     for (const script of scripts)
       for (const mutant of this.#byUrl.get(script.url) ?? []) {
         this.#loaded.add(mutant.path);
-        if (!runs(script, mutant.reachedAt)) continue;
+        if (!wasExecuted(script, mutant.reachedAt)) continue;
         if (test === null) this.#elsewhere.add(mutant);
         else this.#reached.set(mutant, (this.#reached.get(mutant) ?? new Set()).add(test));
       }
@@ -120,7 +120,7 @@ export class Reach {
 }
 
 /** Whether the code at `offset` was executed, according to the innermost coverage range around it. */
-function runs(script: Script, offset: number): boolean {
+function wasExecuted(script: Script, offset: number): boolean {
   let size = Infinity;
   let count = 0;
   for (const { ranges } of script.functions)

@@ -4,14 +4,14 @@
  */
 
 /** Hashes text to a random seed with FNV-1a. */
-export function seedOf(text: string): number {
+export function hashSeed(text: string): number {
   let hash = 0x811c9dc5;
   for (let i = 0; i < text.length; i += 1) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
   return hash >>> 0;
 }
 
 /** Draws `count` elements without replacement, in the order drawn. */
-export function sampleOf<T>(all: readonly T[], count: number, seed: number): T[] {
+export function drawSample<T>(all: readonly T[], count: number, seed: number): T[] {
   const left = [...all];
   let state = seed;
   const random = (): number => {
@@ -29,7 +29,7 @@ export function sampleOf<T>(all: readonly T[], count: number, seed: number): T[]
 }
 
 /** Returns the 95 % Wilson score interval for `hits` out of `trials`. */
-export function interval(hits: number, trials: number): [number, number] {
+export function wilsonInterval(hits: number, trials: number): [number, number] {
   const z = 1.959964;
   const share = hits / trials;
   const centre = share + (z * z) / (2 * trials);

@@ -8,14 +8,14 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { affectedTests, type ModuleGraph, moduleGraph, narrow, runnerOf, testFiles } from '../../io/checks/for-programs.ts';
 import { runChild } from '../programs/child.ts';
-import { plainModule } from '../programs/entry.ts';
+import { plainJavaScriptPath } from '../programs/entry.ts';
 import type { Check } from '../programs/probe.ts';
-import { seesTypesAlone } from '../programs/sources.ts';
+import { isTypeOnlyCheck } from '../programs/sources.ts';
 import { EVENT_MARK, readEvents } from '../programs/test-events.ts';
-import { applied, type Mutant } from './operators.ts';
-import { Reach } from './reach.ts';
+import { applyMutant, type Mutant } from './operators.ts';
+import { MutantCoverage } from './reach.ts';
 
-export type Fate =
+export type MutantOutcome =
   /** A test run failed or hung, so the tests detected the mutant. */
   | { readonly fate: 'killed' }
   /** Every test that could detect it passed. `ran` is the number of test files run, or null for the whole suite. */
@@ -28,7 +28,7 @@ export type Fate =
 interface Suite {
   readonly check: Check;
   readonly tests: readonly string[];
-  readonly reach: Reach | null;
+  readonly reach: MutantCoverage | null;
   /** Duration of the whole suite on the unmodified checkout. */
   readonly wholeMs: number;
   readonly fileMs: ReadonlyMap<string, number>;
@@ -44,18 +44,18 @@ const COPIED_FILES_MAX = 20_000;
 /** The number of test files to run first. They kill most mutants. */
 const FIRST_FILES = 3;
 const GENERIC_FAILURE = /^[ \t]*(?:✖ |✘ |× |not ok \d(?!.*# (?:TODO|SKIP))|\d+\) )/m;
-export class Trials {
+export class MutantRunner {
   readonly #lanes: string[];
   readonly #suites: readonly Suite[];
   readonly #graph: ModuleGraph;
-  readonly #left: () => number;
+  readonly #timeLeft: () => number;
   readonly #temp: string;
 
   private constructor(lanes: string[], suites: readonly Suite[], graph: ModuleGraph, left: () => number, temp: string) {
     this.#lanes = lanes;
     this.#suites = suites;
     this.#graph = graph;
-    this.#left = left;
+    this.#timeLeft = left;
     this.#temp = temp;
   }
 
@@ -66,25 +66,25 @@ export class Trials {
     paths: readonly string[],
     mutants: readonly Mutant[],
     left: () => number,
-  ): Promise<Trials | string> {
+  ): Promise<MutantRunner | string> {
     const temp = await mkdtemp(join(tmpdir(), 'mutants-'));
     if (checks.length === 0) return 'no check runs tests';
     const graph = await moduleGraph(paths, (path) => readFile(join(top, path), 'utf8').catch(() => null));
     const copies = copyLanes(top, temp);
     const suites: Suite[] = [];
-    const none = async (why: string): Promise<string> => {
+    const abort = async (why: string): Promise<string> => {
       await copies;
       await rm(temp, { recursive: true, force: true });
       return why;
     };
     for (const check of checks) {
-      const suite = await measure(top, check, paths, mutants, join(temp, `coverage-${suites.length}`), left());
-      if (typeof suite === 'string') return none(suite);
+      const suite = await measureSuite(top, check, paths, mutants, join(temp, `coverage-${suites.length}`), left());
+      if (typeof suite === 'string') return abort(suite);
       suites.push(suite);
     }
-    if (suites.every(({ reach }) => reach?.isBlind === true))
-      return none('the tests load none of the source files; they may run build output instead');
-    const trials = new Trials([top], suites, graph, left, temp);
+    if (suites.every(({ reach }) => reach?.loadsNoSources === true))
+      return abort('the tests load none of the source files; they may run build output instead');
+    const trials = new MutantRunner([top], suites, graph, left, temp);
     await trials.#addLanes(await copies);
     return trials;
   }
@@ -106,19 +106,19 @@ export class Trials {
    * Tries the mutants in order across all lanes, and stops early once `enough` returns true. Mutants that run out of time are not
    * reported.
    */
-  async all(
+  async tryAll(
     mutants: readonly Mutant[],
-    told: (mutant: Mutant, fate: Fate) => void,
+    onOutcome: (mutant: Mutant, fate: MutantOutcome) => void,
     enough: () => boolean = () => false,
   ): Promise<void> {
     let next = 0;
     await Promise.all(
       this.#lanes.map(async (lane) => {
-        while (next < mutants.length && !enough() && this.#left() > 0) {
+        while (next < mutants.length && !enough() && this.#timeLeft() > 0) {
           const mutant = mutants[next]!;
           next += 1;
           const fate = await this.#try(mutant, lane);
-          if (fate.fate !== 'undecided') told(mutant, fate);
+          if (fate.fate !== 'undecided') onOutcome(mutant, fate);
         }
       }),
     );
@@ -128,20 +128,20 @@ export class Trials {
     await rm(this.#temp, { recursive: true, force: true });
   }
 
-  async #try(mutant: Mutant, lane: string): Promise<Fate> {
+  async #try(mutant: Mutant, lane: string): Promise<MutantOutcome> {
     const stages = this.#suites.flatMap((suite) => this.#stages(suite, mutant));
     if (stages.length === 0) return { fate: 'unreached' };
     const file = join(lane, mutant.path);
     const text = await readFile(file, 'utf8');
     let ran: number | null = 0;
     try {
-      await writeFile(file, applied(text, mutant));
+      await writeFile(file, applyMutant(text, mutant));
       for (const { suite, files } of stages) {
-        const { expected, bound } = timesOf(suite, files);
-        if (this.#left() < Math.min(bound, expected * 1.5)) return { fate: 'undecided' };
-        const ended = await run(lane, suite, files, Math.min(bound, this.#left()));
+        const { expected, bound } = estimateTimes(suite, files);
+        if (this.#timeLeft() < Math.min(bound, expected * 1.5)) return { fate: 'undecided' };
+        const ended = await run(lane, suite, files, Math.min(bound, this.#timeLeft()));
         if (ended === 'failed') return { fate: 'killed' };
-        if (ended === 'hung') return this.#left() > 0 ? { fate: 'killed' } : { fate: 'undecided' };
+        if (ended === 'hung') return this.#timeLeft() > 0 ? { fate: 'killed' } : { fate: 'undecided' };
         ran = files === null || ran === null ? null : ran + files.length;
       }
     } finally {
@@ -154,10 +154,10 @@ export class Trials {
   #stages(suite: Suite, mutant: Mutant): { readonly suite: Suite; readonly files: readonly string[] | null }[] {
     const { reach } = suite;
     const whole = { suite, files: null };
-    if (reach?.ignores(mutant.path) === true) return [];
+    if (reach?.neverLoads(mutant.path) === true) return [];
     if (reach?.exact === true) {
-      const { tests, elsewhere } = reach.of(mutant);
-      const ordered = nearest(tests, mutant.path, suite.fileMs);
+      const { tests, elsewhere } = reach.executedBy(mutant);
+      const ordered = prioritizeTests(tests, mutant.path, suite.fileMs);
       const stages = [ordered.slice(0, FIRST_FILES), ordered.slice(FIRST_FILES)]
         .filter((files) => files.length > 0)
         .map((files) => ({ suite, files }));
@@ -166,7 +166,7 @@ export class Trials {
     const seen = affectedTests(this.#graph, suite.tests, [mutant.path]).tests;
     if (seen === null || seen.length === 0 || seen.length > suite.tests.length / 2 || narrow(suite.check, seen) === null)
       return [whole];
-    return [{ suite, files: nearest(seen, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
+    return [{ suite, files: prioritizeTests(seen, mutant.path, suite.fileMs).slice(0, FIRST_FILES) }, whole];
   }
 
   /**
@@ -176,7 +176,7 @@ export class Trials {
     if (copies.length === 0) return;
     const lanes = [...this.#lanes, ...copies];
     const cheapest = this.#suites.toSorted((a, b) => a.wholeMs - b.wholeMs)[0]!;
-    if (this.#left() < cheapest.wholeMs * 6) return;
+    if (this.#timeLeft() < cheapest.wholeMs * 6) return;
     const ends = await Promise.all(lanes.map((lane) => run(lane, cheapest, null, 3 * cheapest.wholeMs + 2000)));
     if (ends.every((end) => end === 'passed')) this.#lanes.push(...copies);
   }
@@ -186,17 +186,17 @@ export class Trials {
  * Returns a run's expected duration and the timeout after which it counts as hung. If the runner reports no per-file times, each
  * file is assumed to take twice the mean.
  */
-function timesOf({ tests, wholeMs, fileMs }: Suite, files: readonly string[] | null): { expected: number; bound: number } {
+function estimateTimes({ tests, wholeMs, fileMs }: Suite, files: readonly string[] | null): { expected: number; bound: number } {
   if (files === null) return { expected: wholeMs, bound: 3 * wholeMs + 2000 };
-  const silent = fileMs.size === 0;
+  const hasNoFileTimes = fileMs.size === 0;
   const each = (2 * wholeMs * availableParallelism()) / Math.max(1, tests.length);
-  const sum = files.reduce((total, path) => total + 400 + (fileMs.get(path) ?? (silent ? each : wholeMs)), 0);
+  const sum = files.reduce((total, path) => total + 400 + (fileMs.get(path) ?? (hasNoFileTimes ? each : wholeMs)), 0);
   const expected = Math.min(wholeMs, sum);
-  return { expected, bound: silent ? 3 * wholeMs : 3 * expected + 2000 };
+  return { expected, bound: hasNoFileTimes ? 3 * wholeMs : 3 * expected + 2000 };
 }
 
 /** Orders the tests: those named after the mutated file first, then the fastest. */
-function nearest(tests: readonly string[], path: string, fileMs: ReadonlyMap<string, number>): string[] {
+function prioritizeTests(tests: readonly string[], path: string, fileMs: ReadonlyMap<string, number>): string[] {
   const name = basename(path).replace(/\..*$/, '');
   const far = (test: string): number => (name !== 'index' && basename(test).includes(name) ? 0 : 1);
   return tests.toSorted((a, b) => far(a) - far(b) || (fileMs.get(a) ?? 0) - (fileMs.get(b) ?? 0));
@@ -205,12 +205,12 @@ function nearest(tests: readonly string[], path: string, fileMs: ReadonlyMap<str
 /**
  * Whether V8 coverage can be mapped to this check's source files. Other runners compile the code, so the offsets would not match.
  */
-export function reachable(check: Check): boolean {
+export function supportsCoverage(check: Check): boolean {
   const runner = runnerOf(check);
-  return runner === null || runner === 'node' || runner === 'borp' || runner === 'tap' || seesTypesAlone(check);
+  return runner === null || runner === 'node' || runner === 'borp' || runner === 'tap' || isTypeOnlyCheck(check);
 }
 
-async function measure(
+async function measureSuite(
   top: string,
   check: Check,
   paths: readonly string[],
@@ -220,8 +220,8 @@ async function measure(
 ): Promise<Suite | string> {
   const runner = runnerOf(check);
   const tests = testFiles(check, paths) ?? [];
-  const reach = reachable(check) ? new Reach(coverage, top, mutants, tests) : null;
-  const reporter = plainModule(import.meta.url, '../programs/test-events');
+  const reach = supportsCoverage(check) ? new MutantCoverage(coverage, top, mutants, tests) : null;
+  const reporter = plainJavaScriptPath(import.meta.url, '../programs/test-events');
   const options = runner === 'node' && !check.command.includes('--test-reporter') ? [`--test-reporter=${reporter}`] : [];
   await reach?.begin();
   const ended = await runChild({
@@ -252,7 +252,7 @@ async function run(
 ): Promise<'passed' | 'failed' | 'hung'> {
   const { check, failure, options } = suite;
   const line = narrow(check, files, { untilFailure: true, options }) ?? check.command;
-  let line0 = '';
+  let partialLine = '';
   const ended = await runChild({
     command: line,
     cwd: join(lane, check.directory),
@@ -260,8 +260,8 @@ async function run(
     timeoutMs,
     enough: (chunk) => {
       if (failure === null) return false;
-      const text = line0 + chunk;
-      line0 = text.slice(text.lastIndexOf('\n') + 1).slice(-4096);
+      const text = partialLine + chunk;
+      partialLine = text.slice(text.lastIndexOf('\n') + 1).slice(-4096);
       return failure.test(text);
     },
   });

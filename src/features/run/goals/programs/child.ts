@@ -5,7 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { delimiter, dirname, join } from 'node:path';
 
-export interface RunChild {
+export interface ChildOptions {
   /** A shell line, or a program with its arguments. */
   readonly command: string | readonly string[];
   readonly cwd: string;
@@ -17,7 +17,7 @@ export interface RunChild {
   readonly enough?: (chunk: string) => boolean;
 }
 
-export interface ChildEnd {
+export interface ChildResult {
   readonly ended: 'exit' | 'timed-out' | 'enough' | 'not-started' | 'signal';
   readonly code: number | null;
   readonly stdout: string;
@@ -38,7 +38,7 @@ process.once('exit', () => {
   for (const child of alive) killGroup(child);
 });
 
-export function runChild(options: RunChild): Promise<ChildEnd> {
+export function runChild(options: ChildOptions): Promise<ChildResult> {
   const argv = typeof options.command === 'string' ? ['/bin/sh', '-c', options.command] : options.command;
   const began = performance.now();
   return new Promise((resolve) => {
@@ -50,8 +50,8 @@ export function runChild(options: RunChild): Promise<ChildEnd> {
     });
     alive.add(child);
     const kept = { stdout: [] as Buffer[], stderr: [] as Buffer[], bytes: 0 };
-    let ended: ChildEnd['ended'] | null = null;
-    const end = (why: ChildEnd['ended']): void => {
+    let ended: ChildResult['ended'] | null = null;
+    const end = (why: ChildResult['ended']): void => {
       ended ??= why;
       killGroup(child);
     };
@@ -62,7 +62,7 @@ export function runChild(options: RunChild): Promise<ChildEnd> {
         if (kept.bytes <= KEPT_BYTES_MAX) kept[name].push(chunk);
         if (name === 'stdout' && options.enough?.(chunk.toString('utf8')) === true) end('enough');
       });
-    const done = (code: number | null, why: ChildEnd['ended']): void => {
+    const done = (code: number | null, why: ChildResult['ended']): void => {
       clearTimeout(timer);
       // Kill leftover processes in the group, which would disturb the next run.
       killGroup(child);
@@ -95,7 +95,7 @@ function killGroup(child: ChildProcess): void {
 }
 
 /** Returns this program's environment, without the variables that would make a test runner think it is nested in another. */
-function environment({ cwd, top, env }: RunChild): Record<string, string> {
+function environment({ cwd, top, env }: ChildOptions): Record<string, string> {
   const passed: Record<string, string> = {};
   for (const [name, value] of Object.entries(process.env))
     if (

@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
  * running from source, the `skein-source` condition makes imports such as `skein/checks` resolve to source too.
  */
 export function programArgv(moduleUrl: string, name: string): string[] {
-  const file = moduleNear(moduleUrl, name);
+  const file = resolveRelativeModule(moduleUrl, name);
   return [
     process.execPath,
     ...(file.endsWith('.ts') ? ['--conditions=skein-source', '--disable-warning=ExperimentalWarning'] : []),
@@ -26,15 +26,15 @@ export function programArgv(moduleUrl: string, name: string): string[] {
  * temporary file. A test reporter needs this, because it runs under the repository's Node, which may be too old to load
  * TypeScript.
  */
-export function plainModule(moduleUrl: string, name: string): string {
-  const file = moduleNear(moduleUrl, name);
+export function plainJavaScriptPath(moduleUrl: string, name: string): string {
+  const file = resolveRelativeModule(moduleUrl, name);
   if (!file.endsWith('.ts')) return file;
   const plain = join(tmpdir(), `skein-${basename(name)}.mjs`);
   writeFileSync(plain, stripTypeScriptTypes(readFileSync(file, 'utf8')));
   return plain;
 }
 
-function moduleNear(moduleUrl: string, name: string): string {
+function resolveRelativeModule(moduleUrl: string, name: string): string {
   const module = fileURLToPath(moduleUrl);
   return join(dirname(module), `${name}${extname(module)}`);
 }

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { notIgnored } from './linted.ts';
+import { withoutLintIgnored } from './linted.ts';
 
 const FILES = ['src/a.js', 'src/gen/b.js', 'pkg/x.js', 'pkg/gen/y.js'];
 const made: string[] = [];
@@ -34,17 +34,17 @@ describe('files that a linter ignores are not looked at', () => {
     ['nobody', {}, FILES],
     ['settings that cannot be read', { '.oxlintrc.json': '{', 'biome.json': '[]' }, FILES],
   ])('%s', async (_, files, left) => {
-    expect(await notIgnored(repository(files), '', FILES)).toEqual(left);
+    expect(await withoutLintIgnored(repository(files), '', FILES)).toEqual(left);
   });
 
   it('by the settings of a package, for that package', async () => {
     const top = repository({ 'pkg/.oxlintrc.json': '{ "ignorePatterns": ["gen"] }' });
-    expect(await notIgnored(top, 'pkg', FILES)).toEqual(['src/a.js', 'src/gen/b.js', 'pkg/x.js']);
+    expect(await withoutLintIgnored(top, 'pkg', FILES)).toEqual(['src/a.js', 'src/gen/b.js', 'pkg/x.js']);
   });
 
   it('ESLint is asked itself', async () => {
     const top = repository({ 'eslint.config.mjs': "export default [{ ignores: ['**/gen/'] }];", 'package.json': '{}' });
     symlinkSync(resolve(import.meta.dirname, '../../../../../node_modules'), join(top, 'node_modules'));
-    expect(await notIgnored(top, '', FILES)).toEqual(['src/a.js', 'pkg/x.js']);
+    expect(await withoutLintIgnored(top, '', FILES)).toEqual(['src/a.js', 'pkg/x.js']);
   });
 });

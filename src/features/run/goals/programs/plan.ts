@@ -2,15 +2,15 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { GoalPlan } from '../../goal-types.ts';
 
-export const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
+export const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
-export function probeOf(
+export function probeSpec(
   probe: Pick<work.ProbeSpec, 'name' | 'goal' | 'says' | 'argv' | 'timeout'> & Partial<work.ProbeSpec>,
 ): work.ProbeSpec {
   return { argument: null, when: 'first', sandboxed: false, keeps: true, ...probe };
 }
 
 /** Builds the spec of an agent that needs no model, money or network. */
-export function agentOf(agent: Pick<work.AgentSpec, 'name' | 'argv' | 'timeout' | 'only'>): work.AgentSpec {
+export function localAgentSpec(agent: Pick<work.AgentSpec, 'name' | 'argv' | 'timeout' | 'only'>): work.AgentSpec {
   return { kind: 'shell', resume: [], usage: 'none', passEnv: [], attemptPrice: 0, network: false, ...agent };
 }

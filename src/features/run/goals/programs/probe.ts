@@ -62,14 +62,14 @@ function print(line: work.ProbeLine): void {
 }
 
 /** Builds a task for a probe to report, filling in the defaults. */
-export function taskOf(
+export function buildTask(
   task: Pick<work.TaskSpec, 'id' | 'title' | 'text' | 'claims'> & Partial<Omit<work.TaskSpec, 'given' | 'goal'>>,
 ): Omit<work.TaskSpec, 'given' | 'goal'> {
   return { needs: [], checks: [], agent: null, estimate: 10_000, rivals: [], judge: [], mends: null, input: '', ...task };
 }
 
 /** Escapes a path as a claim (a glob) that matches exactly that path. */
-export function claimOf(path: string): string {
+export function literalClaim(path: string): string {
   return path.replaceAll(/[\\*?[\]{}!]/g, '\\$&');
 }
 
@@ -78,11 +78,11 @@ export function inDirectory(directory: string, line: string): string {
   return directory === '' ? line : `(cd ${shellWord(directory)} && ${line})`;
 }
 
-export function seconds(ms: number): string {
+export function formatDuration(ms: number): string {
   return ms < 950 ? `${Math.round(ms)} ms` : ms < 9950 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 1000)} s`;
 }
 
 /** Formats a count with its noun: `3 files`, `1 file`. */
-export function counted(count: number, one: string, many: string = `${one}s`): string {
+export function formatCount(count: number, one: string, many: string = `${one}s`): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`;
 }

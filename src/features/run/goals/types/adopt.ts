@@ -3,13 +3,13 @@
  * fail the validation rules in truth.ts, and repeats until the program has no new errors. All agents of the types goals go
  * through this step.
  */
-import type { Compiler, Diagnosis, Item } from './compiler.ts';
-import { codeOffset, functionsOf } from './functions.ts';
+import type { Compiler, Diagnosis, CompilerError } from './compiler.ts';
+import { codeOffset, listFunctions } from './functions.ts';
 import { withTypes, type Proposal } from './annotate.ts';
 import type { FileRecording } from './record.ts';
-import { refusals } from './truth.ts';
+import { validateNewTypes } from './truth.ts';
 
-export interface Adopted {
+export interface AdoptionResult {
   readonly text: string;
   readonly kept: readonly Proposal[];
   readonly closed: readonly string[];
@@ -21,37 +21,37 @@ export interface Adopted {
  * Limits the compiler passes per file. Dropping proposals one by one is slow in a large file, so at the limit all remaining ones
  * are dropped.
  */
-const VERDICTS_MAX = 40;
-const SECOND_CHANCES = 12;
+const PASSES_MAX = 40;
+const RETRIES_MAX = 12;
 
-export interface Difference {
+export interface ErrorDiff {
   readonly closed: readonly string[];
-  readonly opened: readonly Item[];
+  readonly opened: readonly CompilerError[];
 }
 
 /**
  * Compares the errors before and after a type change. An error that stays at the same position with a different message counts as
  * neither closed nor new, because a more precise type often changes the wording.
  */
-export function difference(before: Diagnosis, after: Diagnosis): Difference {
-  const placeOf = ({ path, at }: Item): string => `${path} ${at}`;
-  const count = (items: readonly Item[]): Map<string, number> => {
+export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
+  const positionKey = ({ path, at }: CompilerError): string => `${path} ${at}`;
+  const count = (items: readonly CompilerError[]): Map<string, number> => {
     const map = new Map<string, number>();
-    for (const item of items) map.set(placeOf(item), (map.get(placeOf(item)) ?? 0) + 1);
+    for (const item of items) map.set(positionKey(item), (map.get(positionKey(item)) ?? 0) + 1);
     return map;
   };
   const keysBefore = new Set(before.items.map(({ key }) => key));
-  const [were, are] = [count(before.items), count(after.items)];
+  const [countsBefore, countsAfter] = [count(before.items), count(after.items)];
   const closed: string[] = [];
-  const opened: Item[] = [];
+  const opened: CompilerError[] = [];
   for (const item of before.items) {
-    const left = are.get(placeOf(item)) ?? 0;
-    if (left > 0) are.set(placeOf(item), left - 1);
+    const left = countsAfter.get(positionKey(item)) ?? 0;
+    if (left > 0) countsAfter.set(positionKey(item), left - 1);
     else closed.push(item.key);
   }
   for (const item of after.items) {
-    const left = were.get(placeOf(item)) ?? 0;
-    if (left > 0) were.set(placeOf(item), left - 1);
+    const left = countsBefore.get(positionKey(item)) ?? 0;
+    if (left > 0) countsBefore.set(positionKey(item), left - 1);
     else opened.push(item);
   }
   // If the code itself changed, positions are not comparable, so also match errors by their keys.
@@ -62,45 +62,45 @@ export function difference(before: Diagnosis, after: Diagnosis): Difference {
   return { closed, opened };
 }
 
-export function adopt(
+export function adoptProposals(
   compiler: Compiler,
   path: string,
   proposals: readonly Proposal[],
   recording: FileRecording | null,
   packageDirectory: string,
   deadline: number,
-): Adopted {
+): AdoptionResult {
   const { ts } = compiler;
-  compiler.try(path, null);
+  compiler.override(path, null);
   const original = compiler.text(path);
   const before = compiler.diagnose();
   const dropped: { proposal: Proposal; because: string }[] = [];
   let verdicts = 1;
-  const look = (set: readonly Proposal[]): { change: Difference; diagnosis: Diagnosis } => {
+  const evaluate = (set: readonly Proposal[]): { change: ErrorDiff; diagnosis: Diagnosis } => {
     verdicts += 1;
-    compiler.try(path, withTypes(ts, path, original, set));
+    compiler.override(path, withTypes(ts, path, original, set));
     const diagnosis = compiler.diagnose();
-    return { change: difference(before, diagnosis), diagnosis };
+    return { change: diffErrors(before, diagnosis), diagnosis };
   };
-  const refuse = (set: readonly Proposal[]): Map<Proposal, string> => {
+  const findViolations = (set: readonly Proposal[]): Map<Proposal, string> => {
     const found = new Map<Proposal, string>();
-    for (const { place, detail, rule } of refusals(compiler, path, original, recording, packageDirectory).refused) {
+    for (const { place, detail, rule } of validateNewTypes(compiler, path, original, recording, packageDirectory).refused) {
       const proposal =
         set.find((one) => one.kind === 'function' && one.place === place) ?? set.find((one) => one.kind === 'statement');
       if (proposal !== undefined && !found.has(proposal)) found.set(proposal, `${rule}: ${detail}`);
     }
     return found;
   };
-  const late = (): boolean => Date.now() > deadline || verdicts > VERDICTS_MAX;
+  const isOutOfTime = (): boolean => Date.now() > deadline || verdicts > PASSES_MAX;
 
   let kept = [...proposals];
   const collateral: Proposal[] = [];
   while (kept.length > 0) {
-    const { change } = look(kept);
-    const objections = refuse(kept);
+    const { change } = evaluate(kept);
+    const objections = findViolations(kept);
     if (change.opened.length === 0 && objections.size === 0) break;
-    if (objections.size === 0) for (const [proposal, because] of culprits(kept, change.opened)) objections.set(proposal, because);
-    if (late()) for (const proposal of kept) objections.set(proposal, objections.get(proposal) ?? 'out of time');
+    if (objections.size === 0) for (const [proposal, because] of blameProposals(kept, change.opened)) objections.set(proposal, because);
+    if (isOutOfTime()) for (const proposal of kept) objections.set(proposal, objections.get(proposal) ?? 'out of time');
     for (const [proposal, because] of objections) {
       dropped.push({ proposal, because });
       if (because.startsWith('opens ')) collateral.push(proposal);
@@ -108,30 +108,30 @@ export function adopt(
     kept = kept.filter((proposal) => !objections.has(proposal));
   }
   // Some proposals may have been dropped for errors that others caused. Retry each one together with those that were kept.
-  for (const proposal of collateral.slice(0, SECOND_CHANCES)) {
-    if (late()) break;
-    const { change } = look([...kept, proposal]);
-    if (change.opened.length > 0 || change.closed.length === 0 || refuse([...kept, proposal]).size > 0) continue;
+  for (const proposal of collateral.slice(0, RETRIES_MAX)) {
+    if (isOutOfTime()) break;
+    const { change } = evaluate([...kept, proposal]);
+    if (change.opened.length > 0 || change.closed.length === 0 || findViolations([...kept, proposal]).size > 0) continue;
     kept.push(proposal);
     dropped.splice(
       dropped.findIndex((one) => one.proposal === proposal),
       1,
     );
   }
-  const { change } = look(kept);
+  const { change } = evaluate(kept);
   const text = change.opened.length === 0 && change.closed.length > 0 ? compiler.text(path) : original;
-  compiler.try(path, null);
+  compiler.override(path, null);
   return { text, kept: text === original ? [] : kept, closed: text === original ? [] : change.closed, dropped, verdicts };
 
   /**
    * Attributes each new error to the innermost newly annotated function around it. If there is none, blames half of the
    * proposals, as in a bisection.
    */
-  function culprits(set: readonly Proposal[], opened: readonly Item[]): Map<Proposal, string> {
+  function blameProposals(set: readonly Proposal[], opened: readonly CompilerError[]): Map<Proposal, string> {
     const found = new Map<Proposal, string>();
     const source = compiler.source(path);
     if (source !== undefined) {
-      const functions = functionsOf(ts, source);
+      const functions = listFunctions(ts, source);
       for (const item of opened.filter((one) => one.path === path)) {
         const around = set
           .flatMap((proposal) => (proposal.kind === 'function' ? [{ proposal, node: functions[proposal.place]! }] : []))

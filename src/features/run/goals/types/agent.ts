@@ -7,7 +7,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Agent } from './answers.ts';
-import { ask } from './client.ts';
+import { queryCompiler } from './client.ts';
 import type { PackageScope } from './compiler.ts';
 
 /** The task's `TaskSpec.input`, as written by the goal's probe. */
@@ -32,29 +32,29 @@ interface TaskFile {
 }
 
 /** The time limit for annotating one file. */
-const TIME_MS = 90_000;
+const ANNOTATE_TIMEOUT_MS = 90_000;
 const REASONS_SHOWN = 8;
 
 /** Builds the compiler's scope for a task, reading the list of sources from the shared directory. */
-export function scopeOf(input: TaskInput, workspace: string, shared: string): PackageScope {
+export function readPackageScope(input: TaskInput, workspace: string, shared: string): PackageScope {
   const files = JSON.parse(readFileSync(join(shared, input.sources), 'utf8')) as string[];
   return { workspace, package: input.package, mode: input.mode, files };
 }
 
 /** Runs one agent on the task in `SKEIN_TASK_FILE`, with the current directory as its workspace. */
-export async function work(agent: Agent): Promise<void> {
+export async function runTypesAgent(agent: Agent): Promise<void> {
   const task = JSON.parse(readFileSync(process.env['SKEIN_TASK_FILE']!, 'utf8')) as TaskFile;
   if (task.shared === null) throw new Error(`${task.id}: the probe's shared directory is missing`);
   const input = JSON.parse(task.input) as TaskInput;
-  const answer = await ask({
+  const answer = await queryCompiler({
     op: 'annotate',
-    scope: scopeOf(input, process.cwd(), task.shared),
+    scope: readPackageScope(input, process.cwd(), task.shared),
     agent,
     file: input.file,
     recording: input.recording === null ? null : join(task.shared, input.recording),
-    deadline: Date.now() + TIME_MS,
+    deadline: Date.now() + ANNOTATE_TIMEOUT_MS,
   });
   if (answer.closed.length > 0) writeFileSync(input.file, answer.text);
   console.log(`${input.file}: ${answer.kept} declarations annotated, ${answer.closed.length} errors fixed`);
-  for (const because of answer.dropped.slice(0, REASONS_SHOWN)) console.log(`skipped: ${because}`);
+  for (const reason of answer.dropped.slice(0, REASONS_SHOWN)) console.log(`skipped: ${reason}`);
 }

@@ -5,7 +5,7 @@
  * type is correct.
  */
 import type classic from 'typescript-classic';
-import { functionsOf, parametersOf, type FunctionNode } from './functions.ts';
+import { listFunctions, valueParameters, type FunctionNode } from './functions.ts';
 
 type TypeScript = typeof classic;
 
@@ -44,13 +44,13 @@ const DIRECTIVE =
 /** Returns the text with the types written in. Proposals that have no suitable position are skipped. */
 export function withTypes(ts: TypeScript, path: string, text: string, proposals: readonly Proposal[]): string {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
-  const functions = functionsOf(ts, source);
+  const functions = listFunctions(ts, source);
   const edits: Edit[] = [];
   for (const proposal of proposals) {
     if (proposal.kind === 'function') {
       const node = functions[proposal.place];
       if (node !== undefined)
-        edits.push(...(isTyped(path) ? annotations(ts, source, node, proposal) : documentation(ts, source, node, proposal)));
+        edits.push(...(isTypeScriptFile(path) ? typeScriptEdits(ts, source, node, proposal) : jsDocEdits(ts, source, node, proposal)));
     } else edits.push(...statementEdits(ts, source, proposal));
   }
   edits.sort((a, b) => b.at - a.at || b.end - a.end);
@@ -59,22 +59,22 @@ export function withTypes(ts: TypeScript, path: string, text: string, proposals:
   return out;
 }
 
-export const isTyped = (path: string): boolean => /\.[cm]?tsx?$/.test(path);
+export const isTypeScriptFile = (path: string): boolean => /\.[cm]?tsx?$/.test(path);
 
 /**
  * Whether a function can be annotated: always in TypeScript, and in JavaScript if a JSDoc block can go above it and would add
  * something.
  */
-export function isWritable(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): boolean {
-  if (isTyped(source.fileName)) return true;
-  const told = toldByClass(ts, node);
-  const untold = parametersOf(ts, node).some(({ name }) => !ts.isIdentifier(name) || !told.includes(name.text));
-  return hostOf(ts, source, node) !== null && (untold || told.length === 0);
+export function canAnnotate(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): boolean {
+  if (isTypeScriptFile(source.fileName)) return true;
+  const documented = documentedByClass(ts, node);
+  const hasUndocumented = valueParameters(ts, node).some(({ name }) => !ts.isIdentifier(name) || !documented.includes(name.text));
+  return findJsDocHost(ts, source, node) !== null && (hasUndocumented || documented.length === 0);
 }
 
-function annotations(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
+function typeScriptEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
   const edits: Edit[] = [];
-  const parameters = parametersOf(ts, node);
+  const parameters = valueParameters(ts, node);
   for (const { index, type, optional, rest } of types.parameters) {
     const parameter = parameters[index];
     if (parameter === undefined || parameter.type !== undefined) continue;
@@ -91,7 +91,7 @@ function annotations(ts: TypeScript, source: classic.SourceFile, node: FunctionN
  * Returns the statement or member that carries the function's JSDoc block, or null if there is none or it does not start its
  * line.
  */
-function hostOf(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): classic.Node | null {
+function findJsDocHost(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): classic.Node | null {
   let host: classic.Node | null = null;
   const parent = node.parent;
   if (ts.isFunctionDeclaration(node) || ts.isClassElement(node)) host = node;
@@ -115,14 +115,14 @@ function startsLine(text: string, at: number): boolean {
   return /^[ \t]*$/.test(text.slice(text.lastIndexOf('\n', at - 1) + 1, at));
 }
 
-function documentation(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
-  const host = hostOf(ts, source, node);
+function jsDocEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
+  const host = findJsDocHost(ts, source, node);
   if (host === null) return [];
-  const parameters = parametersOf(ts, node);
-  const told = toldByClass(ts, node);
+  const parameters = valueParameters(ts, node);
+  const documented = documentedByClass(ts, node);
   const tags = types.parameters.flatMap(({ index, type, optional, rest }) => {
     const name = parameters[index]?.name;
-    if (name === undefined || !ts.isIdentifier(name) || told.includes(name.text)) return [];
+    if (name === undefined || !ts.isIdentifier(name) || documented.includes(name.text)) return [];
     return [
       { name: name.text, type: rest ? `...${type.includes(' ') ? `(${type})` : type}` : type, optional: optional && !rest },
     ];
@@ -148,7 +148,7 @@ function documentation(ts: TypeScript, source: classic.SourceFile, node: Functio
       });
     }
   });
-  if (missing.length > 0) edits.push(extended(source, block, known.at(-1), missing));
+  if (missing.length > 0) edits.push(extendBlock(source, block, known.at(-1), missing));
   return edits;
 }
 
@@ -156,7 +156,7 @@ function documentation(ts: TypeScript, source: classic.SourceFile, node: Functio
  * Returns the constructor parameters that the class's JSDoc already documents. The compiler ignores them there, but repeating
  * them would be redundant for readers.
  */
-function toldByClass(ts: TypeScript, node: FunctionNode): string[] {
+function documentedByClass(ts: TypeScript, node: FunctionNode): string[] {
   if (!ts.isConstructorDeclaration(node)) return [];
   return ts
     .getJSDocCommentsAndTags(node.parent)
@@ -186,7 +186,7 @@ function newBlock(ts: TypeScript, source: classic.SourceFile, host: classic.Node
   return { at, end: at, text: `${block}${eol}${indent}` };
 }
 
-function extended(
+function extendBlock(
   source: classic.SourceFile,
   block: classic.JSDoc,
   after: classic.JSDocTag | undefined,

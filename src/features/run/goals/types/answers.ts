@@ -5,18 +5,18 @@
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { adopt, difference } from './adopt.ts';
+import { adoptProposals, diffErrors } from './adopt.ts';
 import { Compiler, type Coverage, type Diagnosis, type PackageScope } from './compiler.ts';
-import { codeHash, codeOffset, functionsOf, parametersOf } from './functions.ts';
-import { mend } from './mend.ts';
-import { fromRecording, fromUsage } from './propose.ts';
+import { codeHash, codeOffset, listFunctions, valueParameters } from './functions.ts';
+import { applySafeFixes } from './mend.ts';
+import { proposeFromRecording, proposeFromUsage } from './propose.ts';
 import type { Recording } from './record.ts';
-import { accepts, primitivesOf } from './shapes.ts';
-import { classMatcher, parameterShape, refusals, typesOf, type NewType } from './truth.ts';
+import { accepts, primitivePart } from './shapes.ts';
+import { classMatcher, parameterShape, validateNewTypes, collectAnnotations, type TypeAnnotation } from './truth.ts';
 
 export type Agent = 'infer' | 'recorder';
 
-export type Question =
+export type CompilerRequest =
   | { readonly op: 'diagnose'; readonly scope: PackageScope; readonly coverage: boolean }
   | {
       readonly op: 'annotate';
@@ -50,7 +50,7 @@ export interface UntrueAnswer {
   readonly found: readonly { readonly path: string; readonly line: number; readonly says: string }[];
 }
 
-export interface Answers {
+export interface CompilerResponses {
   readonly diagnose: DiagnoseAnswer;
   readonly annotate: AnnotateAnswer;
   readonly judge: JudgeVerdict;
@@ -67,105 +67,105 @@ const compilers = new Map<string, Compiler>();
 const diagnoses = new Map<string, Diagnosis>();
 const annotations = new Map<string, AnnotateAnswer>();
 
-function compilerOf(scope: PackageScope): Compiler {
+function openCompiler(scope: PackageScope): Compiler {
   const key = JSON.stringify([scope.package, scope.mode]);
-  const known = compilers.get(key);
-  if (known !== undefined) {
+  const cached = compilers.get(key);
+  if (cached !== undefined) {
     compilers.delete(key);
-    compilers.set(key, known);
-    known.open(scope);
-    return known;
+    compilers.set(key, cached);
+    cached.open(scope);
+    return cached;
   }
-  const made = new Compiler(scope);
-  compilers.set(key, made);
+  const created = new Compiler(scope);
+  compilers.set(key, created);
   for (const oldest of [...compilers.keys()].slice(0, Math.max(0, compilers.size - COMPILERS_MAX))) compilers.delete(oldest);
-  return made;
+  return created;
 }
 
 /** Returns a cache key that is equal for checkouts whose in-scope files are equal. */
-function stateOf(compiler: Compiler, scope: PackageScope): string {
+function contentKey(compiler: Compiler, scope: PackageScope): string {
   const hash = createHash('sha256').update(JSON.stringify([scope.package, scope.mode]));
   for (const path of scope.files) hash.update(`${path}\0${compiler.text(path)}\0`);
   return hash.digest('hex');
 }
 
-function diagnosed(compiler: Compiler, scope: PackageScope): Diagnosis {
-  const key = stateOf(compiler, scope);
-  const known = diagnoses.get(key);
-  if (known !== undefined) return known;
-  const made = compiler.diagnose();
-  diagnoses.set(key, made);
+function cachedDiagnosis(compiler: Compiler, scope: PackageScope): Diagnosis {
+  const key = contentKey(compiler, scope);
+  const cached = diagnoses.get(key);
+  if (cached !== undefined) return cached;
+  const created = compiler.diagnose();
+  diagnoses.set(key, created);
   for (const oldest of [...diagnoses.keys()].slice(0, Math.max(0, diagnoses.size - DIAGNOSES_MAX))) diagnoses.delete(oldest);
-  return made;
+  return created;
 }
 
-const recordingAt = (path: string | null): Recording | null =>
+const readRecording = (path: string | null): Recording | null =>
   path === null ? null : (JSON.parse(readFileSync(path, 'utf8')) as Recording);
 
-export function answer<Q extends Question>(question: Q): Answers[Q['op']] {
-  return answered(question) as Answers[Q['op']];
+export function handleRequest<Q extends CompilerRequest>(request: Q): CompilerResponses[Q['op']] {
+  return dispatch(request) as CompilerResponses[Q['op']];
 }
 
-function answered(question: Question): Answers[Question['op']] {
-  switch (question.op) {
+function dispatch(request: CompilerRequest): CompilerResponses[CompilerRequest['op']] {
+  switch (request.op) {
     case 'diagnose': {
-      const compiler = compilerOf(question.scope);
-      return { ...diagnosed(compiler, question.scope), coverage: question.coverage ? compiler.coverage() : null };
+      const compiler = openCompiler(request.scope);
+      return { ...cachedDiagnosis(compiler, request.scope), coverage: request.coverage ? compiler.coverage() : null };
     }
     case 'annotate':
-      return annotate(question);
+      return annotate(request);
     case 'judge':
-      return judge(question);
+      return judge(request);
     case 'untrue':
-      return untrue(question);
+      return findContradictions(request);
   }
 }
 
-function annotate({ scope, agent, file, recording, deadline }: Extract<Question, { op: 'annotate' }>): AnnotateAnswer {
-  const compiler = compilerOf(scope);
+function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerRequest, { op: 'annotate' }>): AnnotateAnswer {
+  const compiler = openCompiler(scope);
   // Cache the result, because the probe makes this request to decide whether to create a task, and the agent then repeats it.
-  const key = JSON.stringify([stateOf(compiler, scope), agent, file, recording]);
-  const known = annotations.get(key);
-  if (known !== undefined) return known;
-  const seen = recordingAt(recording)?.files[file] ?? null;
+  const key = JSON.stringify([contentKey(compiler, scope), agent, file, recording]);
+  const cached = annotations.get(key);
+  if (cached !== undefined) return cached;
+  const seen = readRecording(recording)?.files[file] ?? null;
   const current = seen !== null && seen.code === codeHash(compiler.ts, file, compiler.text(file)) ? seen : null;
   if (agent === 'recorder' && current === null)
     return { text: compiler.text(file), closed: [], kept: 0, dropped: [NOT_RECORDED] };
-  const proposals = agent === 'recorder' ? fromRecording(compiler, file, current!, scope.package) : fromUsage(compiler, file);
-  const adopted = adopt(compiler, file, proposals, current, scope.package, deadline);
+  const proposals = agent === 'recorder' ? proposeFromRecording(compiler, file, current!, scope.package) : proposeFromUsage(compiler, file);
+  const adopted = adoptProposals(compiler, file, proposals, current, scope.package, deadline);
   const mended =
-    agent === 'infer' && scope.mode === 'own' ? mend(compiler, file, adopted.text, deadline) : { text: adopted.text, closed: [] };
-  const made: AnnotateAnswer = {
+    agent === 'infer' && scope.mode === 'own' ? applySafeFixes(compiler, file, adopted.text, deadline) : { text: adopted.text, closed: [] };
+  const created: AnnotateAnswer = {
     text: mended.text,
     closed: [...adopted.closed, ...mended.closed],
     kept: adopted.kept.length,
     dropped: adopted.dropped.map(({ because }) => because),
   };
-  if (Date.now() < deadline) annotations.set(key, made);
+  if (Date.now() < deadline) annotations.set(key, created);
   for (const oldest of [...annotations.keys()].slice(0, Math.max(0, annotations.size - DIAGNOSES_MAX)))
     annotations.delete(oldest);
-  return made;
+  return created;
 }
 
-function judge({ scope, base, recording }: Extract<Question, { op: 'judge' }>): JudgeVerdict {
-  const before = compilerOf({ ...scope, workspace: base });
-  const was = diagnosed(before, scope);
+function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge' }>): JudgeVerdict {
+  const before = openCompiler({ ...scope, workspace: base });
+  const baseDiagnosis = cachedDiagnosis(before, scope);
   const texts = new Map(scope.files.map((path) => [path, before.text(path)]));
-  const compiler = compilerOf(scope);
-  const is = diagnosed(compiler, scope);
-  const { closed, opened } = difference(was, is);
+  const compiler = openCompiler(scope);
+  const currentDiagnosis = cachedDiagnosis(compiler, scope);
+  const { closed, opened } = diffErrors(baseDiagnosis, currentDiagnosis);
   const changed = scope.files.filter((path) => texts.get(path) !== compiler.text(path));
   const refused: { rule: string; detail: string }[] = opened
     .slice(0, OPENED_SHOWN)
     .map(({ path, line, code, message }) => ({ rule: 'noise', detail: `${path}:${line}: new error TS${code}: ${message}` }));
-  const seen = recordingAt(recording);
-  const closedAt = new Set(was.items.filter(({ key }) => closed.includes(key)).map(({ path, at }) => `${path} ${at}`));
+  const seen = readRecording(recording);
+  const closedAt = new Set(baseDiagnosis.items.filter(({ key }) => closed.includes(key)).map(({ path, at }) => `${path} ${at}`));
   for (const path of changed) {
-    const { added, refused: untruths } = refusals(compiler, path, texts.get(path)!, seen?.files[path] ?? null, scope.package);
-    refused.push(...untruths.map(({ rule, detail }) => ({ rule, detail })));
-    if (opened.length > 0 || untruths.length > 0) continue;
+    const { added, refused: violations } = validateNewTypes(compiler, path, texts.get(path)!, seen?.files[path] ?? null, scope.package);
+    refused.push(...violations.map(({ rule, detail }) => ({ rule, detail })));
+    if (opened.length > 0 || violations.length > 0) continue;
     for (const type of added)
-      if (!closes(compiler, path, type, closedAt) && isNeedless(compiler, path, type, is))
+      if (!closesError(compiler, path, type, closedAt) && isNeedless(compiler, path, type, currentDiagnosis))
         refused.push({
           rule: 'needless',
           detail: `${path}:${type.line}: ${type.name} is already inferred, and the annotation fixes no error`,
@@ -174,7 +174,7 @@ function judge({ scope, base, recording }: Extract<Question, { op: 'judge' }>): 
   return { closed: opened.length > 0 ? [] : closed, refused, changed };
 }
 
-function closes(compiler: Compiler, path: string, type: NewType, closedAt: ReadonlySet<string>): boolean {
+function closesError(compiler: Compiler, path: string, type: TypeAnnotation, closedAt: ReadonlySet<string>): boolean {
   const source = compiler.source(path)!;
   if (type.index < 0) return false;
   const start = type.declaration.getStart(source);
@@ -182,7 +182,7 @@ function closes(compiler: Compiler, path: string, type: NewType, closedAt: Reado
 }
 
 /** Whether removing this one annotation causes no new errors. */
-function isNeedless(compiler: Compiler, path: string, type: NewType, is: Diagnosis): boolean {
+function isNeedless(compiler: Compiler, path: string, type: TypeAnnotation, currentDiagnosis: Diagnosis): boolean {
   const { ts } = compiler;
   const source = compiler.source(path)!;
   const { text } = source;
@@ -199,17 +199,17 @@ function isNeedless(compiler: Compiler, path: string, type: NewType, is: Diagnos
     const colon = text.lastIndexOf(':', type.node.getStart(source));
     without = text.slice(0, text[colon - 1] === '?' ? colon - 1 : colon) + text.slice(type.node.end);
   }
-  compiler.try(path, without);
+  compiler.override(path, without);
   const after = compiler.diagnose();
-  compiler.try(path, null);
-  return difference(is, after).opened.length === 0;
+  compiler.override(path, null);
+  return diffErrors(currentDiagnosis, after).opened.length === 0;
 }
 
 /** Finds existing annotations that values recorded during the tests contradict. Reports only definite contradictions. */
-function untrue({ scope, recording }: Extract<Question, { op: 'untrue' }>): UntrueAnswer {
-  const compiler = compilerOf(scope);
+function findContradictions({ scope, recording }: Extract<CompilerRequest, { op: 'untrue' }>): UntrueAnswer {
+  const compiler = openCompiler(scope);
   const { ts } = compiler;
-  const seen = recordingAt(recording)!;
+  const seen = readRecording(recording)!;
   const found: { path: string; line: number; says: string }[] = [];
   const same = classMatcher(compiler);
   const { strict = false, strictNullChecks = strict } = compiler.program.getCompilerOptions();
@@ -218,8 +218,8 @@ function untrue({ scope, recording }: Extract<Question, { op: 'untrue' }>): Untr
     const evidence = seen.files[path];
     if (source === undefined || evidence === undefined || evidence.code !== codeHash(ts, path, source.text)) continue;
     const checker = compiler.program.getTypeChecker();
-    const functions = functionsOf(ts, source);
-    for (const type of typesOf(ts, source).declared) {
+    const functions = listFunctions(ts, source);
+    for (const type of collectAnnotations(ts, source).declared) {
       const slot = evidence.functions[type.place];
       // Skip types built from several JSDoc tags, and nullable ones. Authors may read them differently from the compiler.
       if (
@@ -231,9 +231,9 @@ function untrue({ scope, recording }: Extract<Question, { op: 'untrue' }>): Untr
       )
         continue;
       const node = functions[type.place]!;
-      const parameter = parametersOf(ts, node)[type.index]!;
+      const parameter = valueParameters(ts, node)[type.index]!;
       const declared = checker.getTypeAtLocation(parameter);
-      const shape = primitivesOf(parameterShape(ts, node, type.index, slot), strictNullChecks);
+      const shape = primitivePart(parameterShape(ts, node, type.index, slot), strictNullChecks);
       const { answer: holds, because } = accepts(ts, checker, declared, shape, same);
       if (holds === 'no')
         found.push({

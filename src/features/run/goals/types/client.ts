@@ -4,27 +4,27 @@
  */
 import { connect } from 'node:net';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
-import type { Answers, Question } from './answers.ts';
+import type { CompilerResponses, CompilerRequest } from './answers.ts';
 
 /** The service handles one request at a time, so one for a large package can queue this long. A cold compile takes about 20 s. */
-const ANSWER_MS_MAX = 60_000;
-const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
+const RESPONSE_MS_MAX = 60_000;
+const RESPONSE_BYTES_MAX = 64 * 1024 * 1024;
 
-export async function ask<Q extends Question>(
-  question: Q,
+export async function queryCompiler<Q extends CompilerRequest>(
+  request: Q,
   socket = process.env['SKEIN_SERVICE_TYPES'],
-): Promise<Answers[Q['op']]> {
-  const warm = socket === undefined || socket === '' ? null : await overSocket(socket, question);
-  if (warm !== null) return warm as Answers[Q['op']];
-  const { answer } = await import('./answers.ts');
-  return answer(question);
+): Promise<CompilerResponses[Q['op']]> {
+  const response = socket === undefined || socket === '' ? null : await requestOverSocket(socket, request);
+  if (response !== null) return response as CompilerResponses[Q['op']];
+  const { handleRequest } = await import('./answers.ts');
+  return handleRequest(request);
 }
 
-function overSocket(path: string, question: Question): Promise<unknown> {
+function requestOverSocket(path: string, request: CompilerRequest): Promise<unknown> {
   return new Promise((resolve) => {
     const socket = connect(path);
-    const framer = new LineFramer(ANSWER_BYTES_MAX);
-    const timer = setTimeout(() => end(null), ANSWER_MS_MAX);
+    const framer = new LineFramer(RESPONSE_BYTES_MAX);
+    const timer = setTimeout(() => end(null), RESPONSE_MS_MAX);
     const end = (value: unknown): void => {
       clearTimeout(timer);
       socket.destroy();
@@ -32,7 +32,7 @@ function overSocket(path: string, question: Question): Promise<unknown> {
     };
     socket.on('error', () => end(null));
     socket.on('close', () => end(null));
-    socket.on('connect', () => socket.write(`${JSON.stringify(question)}\n`));
+    socket.on('connect', () => socket.write(`${JSON.stringify(request)}\n`));
     socket.on('data', (chunk: Buffer) => {
       const [line] = framer.push(chunk);
       // An error response falls back to this process, which may be able to read files that the service cannot.

@@ -10,7 +10,7 @@ import { createRequire } from 'node:module';
 import { join, posix } from 'node:path';
 import classic from 'typescript-classic';
 import { codeOffset, ownerName } from './functions.ts';
-import { entriesOf, manifestOf } from './packages.ts';
+import { typedEntryPoints, readManifest } from './packages.ts';
 
 export type TypeScript = typeof classic;
 export type Mode = 'strict' | 'own';
@@ -27,7 +27,7 @@ export interface PackageScope {
 }
 
 /** One compiler error. `key` is stable across unrelated edits, because it names the enclosing function and has no line number. */
-export interface Item {
+export interface CompilerError {
   readonly key: string;
   readonly path: string;
   readonly line: number;
@@ -42,7 +42,7 @@ export interface Item {
 
 export interface Diagnosis {
   readonly compiler: string;
-  readonly items: readonly Item[];
+  readonly items: readonly CompilerError[];
 }
 
 export interface Coverage {
@@ -51,7 +51,7 @@ export interface Coverage {
 }
 
 /** The virtual directory that every checkout is mapped to. It does not exist on disk. */
-const BASE = '/.skein-checkout';
+const VIRTUAL_ROOT = '/.skein-checkout';
 
 /** Chooses the TypeScript installation for a package. `says` describes it for reports. */
 export function compilerFor(directory: string): { readonly ts: TypeScript; readonly says: string } {
@@ -68,7 +68,7 @@ export function compilerFor(directory: string): { readonly ts: TypeScript; reado
   return { ts: classic, says: `TypeScript ${classic.version} that comes with Skein` };
 }
 
-interface Known {
+interface VersionedText {
   readonly version: string;
   readonly text: string;
 }
@@ -83,9 +83,9 @@ export class Compiler {
   #roots: readonly string[] = [];
   #files: readonly string[] = [];
   /** In-memory file contents that override the checkout's, for trying out edits. */
-  readonly #overlay = new Map<string, Known>();
-  #known = new Map<string, Known>();
-  readonly #constant = new Map<string, classic.IScriptSnapshot>();
+  readonly #overlay = new Map<string, VersionedText>();
+  #texts = new Map<string, VersionedText>();
+  readonly #externalSnapshots = new Map<string, classic.IScriptSnapshot>();
   readonly #snapshots = new Map<string, { version: string; snapshot: classic.IScriptSnapshot }>();
   readonly #service: classic.LanguageService;
 
@@ -102,7 +102,7 @@ export class Compiler {
   /** Switches to another checkout of the same package. Sources are read again, but unchanged ones are not recompiled. */
   open(scope: PackageScope): void {
     this.#overlay.clear();
-    this.#known = new Map();
+    this.#texts = new Map();
     this.#workspace = realpathSync(scope.workspace);
     this.#files = scope.files;
     const parsed = this.#configuration();
@@ -111,13 +111,13 @@ export class Compiler {
   }
 
   /** Overrides a file's text in memory. Pass null to return to the checkout's text. */
-  try(path: string, text: string | null): void {
-    if (text === null) this.#overlay.delete(this.virtual(path));
-    else this.#overlay.set(this.virtual(path), { version: hash(text), text });
+  override(path: string, text: string | null): void {
+    if (text === null) this.#overlay.delete(this.virtualPath(path));
+    else this.#overlay.set(this.virtualPath(path), { version: hash(text), text });
   }
 
   text(path: string): string {
-    return this.#read(this.virtual(path))?.text ?? '';
+    return this.#read(this.virtualPath(path))?.text ?? '';
   }
 
   get program(): classic.Program {
@@ -135,26 +135,26 @@ export class Compiler {
   }
 
   source(path: string): classic.SourceFile | undefined {
-    return this.program.getSourceFile(this.virtual(path));
+    return this.program.getSourceFile(this.virtualPath(path));
   }
 
-  virtual(path: string): string {
-    return `${BASE}/${path}`;
+  virtualPath(path: string): string {
+    return `${VIRTUAL_ROOT}/${path}`;
   }
 
   /**
    * Converts a virtual path to a path in the checkout. Returns null for installed packages and the compiler's own library files.
    */
-  relative(path: string): string | null {
-    return path.startsWith(`${BASE}/`) && !path.includes('/node_modules/') ? path.slice(BASE.length + 1) : null;
+  checkoutPath(path: string): string | null {
+    return path.startsWith(`${VIRTUAL_ROOT}/`) && !path.includes('/node_modules/') ? path.slice(VIRTUAL_ROOT.length + 1) : null;
   }
 
   /** Returns every error in the in-scope files, by file and position. */
   diagnose(): Diagnosis {
-    const items: Item[] = [];
+    const items: CompilerError[] = [];
     const { program } = this;
     for (const path of this.#files) {
-      const source = program.getSourceFile(this.virtual(path));
+      const source = program.getSourceFile(this.virtualPath(path));
       if (source === undefined) continue;
       const found = [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)];
       const counted = new Map<string, number>();
@@ -189,7 +189,7 @@ export class Compiler {
     const checker = program.getTypeChecker();
     let [identifiers, typed] = [0, 0];
     for (const path of this.#files) {
-      const source = program.getSourceFile(this.virtual(path));
+      const source = program.getSourceFile(this.virtualPath(path));
       if (source === undefined) continue;
       const visit = (node: classic.Node): void => {
         if (ts.isIdentifier(node)) {
@@ -205,8 +205,8 @@ export class Compiler {
 
   #configuration(): { options: classic.CompilerOptions; roots: readonly string[] } {
     const { ts } = this;
-    const counted = this.#files.map((path) => this.virtual(path));
-    const directory = posix.join(BASE, this.#package);
+    const counted = this.#files.map((path) => this.virtualPath(path));
+    const directory = posix.join(VIRTUAL_ROOT, this.#package);
     const config = ['tsconfig.json', 'jsconfig.json'].map((name) => `${directory}/${name}`).find((path) => this.#exists(path));
     const own =
       config === undefined
@@ -244,31 +244,31 @@ export class Compiler {
       },
       // Include the package's published declaration files, so that the code can be compared with them. Their errors are not
       // counted.
-      roots: [...counted, ...this.#shipped().filter((path) => !counted.includes(path))],
+      roots: [...counted, ...this.#declarationFiles().filter((path) => !counted.includes(path))],
     };
   }
 
-  #shipped(): string[] {
-    const manifest = manifestOf(this.#workspace, this.#package);
-    const entries = entriesOf(manifest, this.#package, (path) => this.#exists(this.virtual(path)));
-    return entries.map(({ types }) => this.virtual(types));
+  #declarationFiles(): string[] {
+    const manifest = readManifest(this.#workspace, this.#package);
+    const entries = typedEntryPoints(manifest, this.#package, (path) => this.#exists(this.virtualPath(path)));
+    return entries.map(({ types }) => this.virtualPath(types));
   }
 
   #real(path: string): string {
-    return path === BASE || path.startsWith(`${BASE}/`) ? this.#workspace + path.slice(BASE.length) : path;
+    return path === VIRTUAL_ROOT || path.startsWith(`${VIRTUAL_ROOT}/`) ? this.#workspace + path.slice(VIRTUAL_ROOT.length) : path;
   }
 
   #exists(path: string): boolean {
     return this.#overlay.has(path) || statSync(this.#real(path), { throwIfNoEntry: false })?.isFile() === true;
   }
 
-  #read(path: string): Known | undefined {
-    const tried = this.#overlay.get(path) ?? this.#known.get(path);
+  #read(path: string): VersionedText | undefined {
+    const tried = this.#overlay.get(path) ?? this.#texts.get(path);
     if (tried !== undefined) return tried;
     try {
       const text = readFileSync(this.#real(path), 'utf8');
       const known = { version: hash(text), text };
-      if (this.relative(path) !== null) this.#known.set(path, known);
+      if (this.checkoutPath(path) !== null) this.#texts.set(path, known);
       return known;
     } catch {
       return undefined;
@@ -284,7 +284,7 @@ export class Compiler {
   ): string[] {
     const real = this.#real(root);
     const found = this.ts.sys.readDirectory(real, extensions, excludes, includes, depth);
-    return found.map((path) => (path.startsWith(this.#workspace) ? BASE + path.slice(this.#workspace.length) : path));
+    return found.map((path) => (path.startsWith(this.#workspace) ? VIRTUAL_ROOT + path.slice(this.#workspace.length) : path));
   }
 
   #host(): classic.LanguageServiceHost {
@@ -292,12 +292,12 @@ export class Compiler {
     return {
       getCompilationSettings: () => this.#options,
       getScriptFileNames: () => [...this.#roots],
-      getScriptVersion: (path) => (this.relative(path) === null ? '1' : (this.#read(path)?.version ?? '0')),
+      getScriptVersion: (path) => (this.checkoutPath(path) === null ? '1' : (this.#read(path)?.version ?? '0')),
       getScriptSnapshot: (path) => {
-        if (this.relative(path) === null) {
-          let snapshot = this.#constant.get(path);
+        if (this.checkoutPath(path) === null) {
+          let snapshot = this.#externalSnapshots.get(path);
           const text = snapshot === undefined ? this.#read(path)?.text : undefined;
-          if (text !== undefined) this.#constant.set(path, (snapshot = ts.ScriptSnapshot.fromString(text)));
+          if (text !== undefined) this.#externalSnapshots.set(path, (snapshot = ts.ScriptSnapshot.fromString(text)));
           return snapshot;
         }
         const known = this.#read(path);
@@ -308,7 +308,7 @@ export class Compiler {
         this.#snapshots.set(path, { version: known.version, snapshot });
         return snapshot;
       },
-      getCurrentDirectory: () => posix.join(BASE, this.#package),
+      getCurrentDirectory: () => posix.join(VIRTUAL_ROOT, this.#package),
       getDefaultLibFileName: (options) => ts.getDefaultLibFilePath(options),
       fileExists: (path) => this.#exists(path),
       readFile: (path) => this.#read(path)?.text,
@@ -325,7 +325,7 @@ export class Compiler {
       realpath: (path) => {
         try {
           const real = realpathSync(this.#real(path));
-          return real.startsWith(`${this.#workspace}/`) ? BASE + real.slice(this.#workspace.length) : real;
+          return real.startsWith(`${this.#workspace}/`) ? VIRTUAL_ROOT + real.slice(this.#workspace.length) : real;
         } catch {
           return path;
         }

@@ -17,7 +17,7 @@ export type FunctionNode =
   | classic.SetAccessorDeclaration;
 
 /** Lists the functions that have a body, in source order. */
-export function functionsOf(ts: TypeScript, source: classic.SourceFile): FunctionNode[] {
+export function listFunctions(ts: TypeScript, source: classic.SourceFile): FunctionNode[] {
   const found: FunctionNode[] = [];
   const visit = (node: classic.Node): void => {
     if (isFunction(ts, node)) found.push(node);
@@ -41,12 +41,12 @@ export function isFunction(ts: TypeScript, node: classic.Node): node is Function
 }
 
 /** Lists a function's parameters, excluding TypeScript's `this` parameter. */
-export function parametersOf(ts: TypeScript, node: FunctionNode): readonly classic.ParameterDeclaration[] {
+export function valueParameters(ts: TypeScript, node: FunctionNode): readonly classic.ParameterDeclaration[] {
   return node.parameters.filter(({ name }) => !(ts.isIdentifier(name) && name.text === 'this'));
 }
 
 /** Lists the classes of a source file, in source order. */
-export function classesOf(ts: TypeScript, source: classic.SourceFile): classic.ClassLikeDeclaration[] {
+export function listClasses(ts: TypeScript, source: classic.SourceFile): classic.ClassLikeDeclaration[] {
   const found: classic.ClassLikeDeclaration[] = [];
   const visit = (node: classic.Node): void => {
     if (ts.isClassLike(node)) found.push(node);
@@ -107,7 +107,7 @@ export function codeOffset(ts: TypeScript, source: classic.SourceFile, position:
         const next = children[i + 1];
         const after = children[i + 2];
         const typed = next !== undefined && ts.isTypeNode(next);
-        const ties =
+        const isTypePunctuation =
           (child.kind === ts.SyntaxKind.ColonToken && typed) ||
           (child.kind === ts.SyntaxKind.QuestionToken &&
             next?.kind === ts.SyntaxKind.ColonToken &&
@@ -115,7 +115,7 @@ export function codeOffset(ts: TypeScript, source: classic.SourceFile, position:
             ts.isTypeNode(after)) ||
           (ts.isArrowFunction(node) &&
             (child.kind === ts.SyntaxKind.OpenParenToken || child.kind === ts.SyntaxKind.CloseParenToken));
-        if (ties || (ts.isTypeNode(child) && !ts.isExpressionWithTypeArguments(child))) skip(child.pos, child.end);
+        if (isTypePunctuation || (ts.isTypeNode(child) && !ts.isExpressionWithTypeArguments(child))) skip(child.pos, child.end);
         else visit(child);
       });
       if (children.length === 0) skip(node.pos, ts.isJsxText(node) ? node.pos : node.getStart(source, false));
@@ -123,9 +123,9 @@ export function codeOffset(ts: TypeScript, source: classic.SourceFile, position:
     visit(source);
     let sum = 0;
     for (let i = 0; i < table.length; i++) {
-      const here = table[i]!;
+      const count = table[i]!;
       table[i] = sum;
-      sum += here;
+      sum += count;
     }
     offsets.set(source, table);
   }

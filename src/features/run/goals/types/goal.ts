@@ -5,7 +5,7 @@
 import { fileURLToPath } from 'node:url';
 import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
 
-const entry = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
+const programPath = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
 /** Maps agent names to their programs for each mode. An agent belongs to one goal, so each goal needs its own names. */
 const AGENTS = {
   strict: { recorder: 'recorder-agent', infer: 'infer' },
@@ -16,7 +16,7 @@ const AGENTS = {
 const PROBE_MS_MAX = 10 * 60_000;
 const AGENT_MS_MAX = 3 * 60_000;
 
-const NOTHING: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
+const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 
 function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan {
   const rivals = Object.keys(AGENTS[mode]);
@@ -26,7 +26,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
         name,
         goal: name,
         says: mode === 'strict' ? 'JavaScript that lacks type annotations' : "errors under the repository's own tsconfig.json",
-        argv: [process.execPath, entry('probe'), '--mode', mode, ...rivals.flatMap((rival) => ['--rivals', rival])],
+        argv: [process.execPath, programPath('probe'), '--mode', mode, ...rivals.flatMap((rival) => ['--rivals', rival])],
         argument: scene.argument,
         timeout: PROBE_MS_MAX,
         when: 'first',
@@ -37,7 +37,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
     agents: Object.entries(AGENTS[mode]).map(([agent, program]) => ({
       name: agent,
       kind: 'shell',
-      argv: [process.execPath, entry(program)],
+      argv: [process.execPath, programPath(program)],
       resume: [],
       usage: 'none',
       passEnv: [],
@@ -47,7 +47,7 @@ function plan(scene: GoalScene, name: string, mode: 'strict' | 'own'): GoalPlan 
       only: name,
     })),
     checks: [],
-    services: [{ name: 'types', argv: [process.execPath, entry('service')] }],
+    services: [{ name: 'types', argv: [process.execPath, programPath('service')] }],
     notes: [],
   };
 }
@@ -57,10 +57,10 @@ export const typesGoal: Goal = {
   says: 'add JSDoc types, checked against the values that the tests pass',
   unasked: false,
   async plan(scene) {
-    const some = scene.files.some((path) => /\.[cm]?jsx?$/.test(path));
-    return some
+    const hasJavaScript = scene.files.some((path) => /\.[cm]?jsx?$/.test(path));
+    return hasJavaScript
       ? plan(scene, 'types', 'strict')
-      : { ...NOTHING, notes: ['types: the repository has no JavaScript source files'] };
+      : { ...EMPTY_PLAN, notes: ['types: the repository has no JavaScript source files'] };
   },
 };
 
@@ -73,6 +73,6 @@ export const typeErrorsGoal: Goal = {
       const text = (await scene.read(path)) ?? '';
       if (!path.endsWith('jsconfig.json') || /"checkJs"\s*:\s*true/.test(text)) return plan(scene, 'type-errors', 'own');
     }
-    return NOTHING;
+    return EMPTY_PLAN;
   },
 };

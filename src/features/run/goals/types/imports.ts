@@ -26,7 +26,7 @@ const ENDINGS = [
 export function calleesFirst(workspace: string, files: readonly string[]): string[] {
   const known = new Set(files);
   const sorted = files.toSorted();
-  const imports = new Map(sorted.map((path) => [path, importsOf(workspace, path, known)]));
+  const imports = new Map(sorted.map((path) => [path, localImports(workspace, path, known)]));
   const order: string[] = [];
   const state = new Map<string, 'open' | 'done'>();
   for (const root of sorted) {
@@ -55,7 +55,7 @@ export function calleesFirst(workspace: string, files: readonly string[]): strin
   return order;
 }
 
-function importsOf(workspace: string, path: string, known: ReadonlySet<string>): string[] {
+function localImports(workspace: string, path: string, known: ReadonlySet<string>): string[] {
   const file = join(workspace, path);
   if (!existsSync(file) || !statSync(file).isFile()) return [];
   const { importedFiles } = classic.preProcessFile(readFileSync(file, 'utf8'), true, true);

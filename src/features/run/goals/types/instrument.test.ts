@@ -6,7 +6,7 @@ import { createContext, runInContext } from 'node:vm';
 import fc from 'fast-check';
 import classic from 'typescript-classic';
 import { afterAll, describe, expect, it } from 'vitest';
-import { codeHash, codeOffset, functionsOf } from './functions.ts';
+import { codeHash, codeOffset, listFunctions } from './functions.ts';
 import { instrument } from './instrument.ts';
 import { recorderRuntime } from './recorder-runtime.ts';
 
@@ -115,7 +115,7 @@ describe('places in a file', () => {
     expect(codeHash(classic, 'x.js', after)).toBe(codeHash(classic, 'x.js', before));
     const [one, two] = [before, after].map((text) => classic.createSourceFile('x.js', text, classic.ScriptTarget.Latest, true));
     const offsets = (source: classic.SourceFile): number[] =>
-      functionsOf(classic, source).map((node) => codeOffset(classic, source, node.getStart(source)));
+      listFunctions(classic, source).map((node) => codeOffset(classic, source, node.getStart(source)));
     expect(offsets(two!)).toEqual(offsets(one!));
     const typed = classic.createSourceFile(
       'x.ts',

@@ -4,7 +4,7 @@
  * global `__skeinRecorder`, defined in recorder-runtime.ts, which the instrumented file loads itself.
  */
 import type classic from 'typescript-classic';
-import { classesOf, functionsOf, isFunction, parametersOf, type FunctionNode } from './functions.ts';
+import { listClasses, listFunctions, isFunction, valueParameters, type FunctionNode } from './functions.ts';
 
 type TypeScript = typeof classic;
 
@@ -13,7 +13,7 @@ export interface Instrumented {
   readonly functions: number;
 }
 
-export interface Placement {
+export interface InstrumentOptions {
   /** The id of the file's first function (and, below, its first class). The n-th one is reported as that id plus n. */
   readonly firstFunction: number;
   readonly firstClass: number;
@@ -22,27 +22,27 @@ export interface Placement {
   readonly module: boolean;
 }
 
-export function instrument(ts: TypeScript, path: string, text: string, placement: Placement): Instrumented | null {
+export function instrument(ts: TypeScript, path: string, text: string, options: InstrumentOptions): Instrumented | null {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);
   if (text.includes('__skeinRecorder') || syntaxErrors(source) > 0) return null;
   const edits: { at: number; order: number; text: string }[] = [];
   const insert = (at: number, order: number, added: string): void => void edits.push({ at, order, text: added });
 
-  const load = placement.module
-    ? `import ${JSON.stringify(`file://${placement.runtime}`)};`
-    : `require(${JSON.stringify(placement.runtime)});`;
+  const load = options.module
+    ? `import ${JSON.stringify(`file://${options.runtime}`)};`
+    : `require(${JSON.stringify(options.runtime)});`;
   insert(afterDirectives(ts, source.statements, source.text.startsWith('#!') ? text.indexOf('\n') + 1 : 0), 0, `;${load}`);
 
-  const functions = functionsOf(ts, source);
+  const functions = listFunctions(ts, source);
   functions.forEach((node, index) => {
     if (mentionsArgumentsBinding(ts, node)) return;
-    const number = placement.firstFunction + index;
+    const number = options.firstFunction + index;
     const body = node.body!;
     const name = `__s${number}`;
     const own = !ts.isArrowFunction(node);
     const values = own
       ? 'arguments'
-      : `[${parametersOf(ts, node)
+      : `[${valueParameters(ts, node)
           .map(({ name: parameter, dotDotDotToken }) =>
             ts.isIdentifier(parameter)
               ? `${dotDotDotToken === undefined ? '' : '...'}${parameter.text}`
@@ -61,7 +61,7 @@ export function instrument(ts: TypeScript, path: string, text: string, placement
         insert(open, 1, ` ;${enter}`);
         insert(body.end - 1, -1, leave);
       }
-      for (const statement of returnsOf(ts, body)) {
+      for (const statement of returnStatements(ts, body)) {
         insert(statement.expression!.getStart(source), 2, `__skeinRecorder.gave(${name},(`);
         insert(statement.expression!.end, -2, '))');
       }
@@ -70,9 +70,9 @@ export function instrument(ts: TypeScript, path: string, text: string, placement
       insert(body.end, -1, `))${leave}}`);
     }
   });
-  classesOf(ts, source).forEach((node, index) => {
+  listClasses(ts, source).forEach((node, index) => {
     const open = source.text.indexOf('{', node.members.pos - 1);
-    insert(open + 1, 0, `static{__skeinRecorder.owns(this,${placement.firstClass + index})}`);
+    insert(open + 1, 0, `static{__skeinRecorder.owns(this,${options.firstClass + index})}`);
   });
 
   // At the same offset, closing text goes before opening text, and inner closings before outer ones.
@@ -102,7 +102,7 @@ function afterDirectives(ts: TypeScript, statements: readonly classic.Statement[
   return at;
 }
 
-function returnsOf(ts: TypeScript, body: classic.Block): classic.ReturnStatement[] {
+function returnStatements(ts: TypeScript, body: classic.Block): classic.ReturnStatement[] {
   const found: classic.ReturnStatement[] = [];
   const visit = (node: classic.Node): void => {
     if (isFunction(ts, node) || ts.isClassStaticBlockDeclaration(node)) return;

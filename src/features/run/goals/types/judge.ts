@@ -5,9 +5,9 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { scopeOf, type TaskInput } from './agent.ts';
-import { ask } from './client.ts';
-import { complaints } from './linter.ts';
+import { readPackageScope, type TaskInput } from './agent.ts';
+import { queryCompiler } from './client.ts';
+import { newLintMessages } from './linter.ts';
 
 interface JudgeQuestion {
   readonly workspace: string;
@@ -21,17 +21,17 @@ const REFUSED_MAX = 50;
 const question = JSON.parse(readFileSync(process.env['SKEIN_JUDGE_FILE']!, 'utf8')) as JudgeQuestion;
 const input = JSON.parse(question.task.input) as TaskInput;
 const recording = input.recording === null ? null : join(question.shared, input.recording);
-const scope = scopeOf(input, question.workspace, question.shared);
-const { closed, refused, changed } = await ask({ op: 'judge', scope, base: question.base, recording });
+const scope = readPackageScope(input, question.workspace, question.shared);
+const { closed, refused, changed } = await queryCompiler({ op: 'judge', scope, base: question.base, recording });
 const all = [...refused];
 if (all.length === 0) {
   for (const path of changed) {
     const before = join(question.base, path);
-    const [was, is] = [
+    const [baseText, candidateText] = [
       existsSync(before) ? readFileSync(before, 'utf8') : '',
       readFileSync(join(question.workspace, path), 'utf8'),
     ];
-    for (const complaint of complaints(question.workspace, input.package, path, was, is))
+    for (const complaint of newLintMessages(question.workspace, input.package, path, baseText, candidateText))
       all.push({ rule: 'noise', detail: `${path}: ${complaint}` });
   }
 }

@@ -14,21 +14,21 @@ const CONFIGURED: Readonly<Record<string, RegExp>> = {
 };
 
 /** Returns the linter and formatter messages for `after` that `before` did not have. */
-export function complaints(workspace: string, directory: string, path: string, before: string, after: string): string[] {
+export function newLintMessages(workspace: string, directory: string, path: string, before: string, after: string): string[] {
   const found: string[] = [];
   for (const at of new Set([join(workspace, directory), workspace])) {
     for (const [tool, config] of Object.entries(CONFIGURED)) {
       const bin = join(at, 'node_modules', '.bin', tool);
       if (!existsSync(bin) || !readdirSync(at).some((name) => config.test(name))) continue;
       const file = join(workspace, path);
-      const look = tool === 'eslint' ? eslint : tool === 'prettier' ? prettier : biome;
-      const [was, is] = [look(bin, at, file, before), look(bin, at, file, after)];
-      if (was === null || is === null) continue;
-      const left = [...was];
-      for (const complaint of is) {
-        const i = left.indexOf(complaint);
+      const runTool = tool === 'eslint' ? eslint : tool === 'prettier' ? prettier : biome;
+      const [messagesBefore, messagesAfter] = [runTool(bin, at, file, before), runTool(bin, at, file, after)];
+      if (messagesBefore === null || messagesAfter === null) continue;
+      const left = [...messagesBefore];
+      for (const message of messagesAfter) {
+        const i = left.indexOf(message);
         if (i >= 0) left.splice(i, 1);
-        else found.push(`${tool}: ${complaint}`);
+        else found.push(`${tool}: ${message}`);
       }
     }
   }

@@ -43,7 +43,7 @@ const TEST =
 /**
  * Finds the packages by the tracked package.json files. They are ordered outermost last, so each file belongs to the nearest one.
  */
-export function packagesOf(workspace: string, files: readonly string[]): Package[] {
+export function findPackages(workspace: string, files: readonly string[]): Package[] {
   const directories = files
     .filter((path) => posix.basename(path) === 'package.json' && !NOT_SOURCE.test(path))
     .map((path) => (posix.dirname(path) === '.' ? '' : posix.dirname(path)));
@@ -52,18 +52,18 @@ export function packagesOf(workspace: string, files: readonly string[]): Package
   const owner = (path: string): string | undefined =>
     directories.find((directory) => directory === '' || path.startsWith(`${directory}/`));
   return directories.map((directory) => {
-    const mine = files.filter((path) => CODE.test(path) && owner(path) === directory);
+    const packageFiles = files.filter((path) => CODE.test(path) && owner(path) === directory);
     const inside = (path: string): string => (directory === '' ? path : path.slice(directory.length + 1));
     return {
       directory,
-      name: manifestOf(workspace, directory).name ?? (directory || 'the repository'),
-      sources: mine.filter((path) => !NOT_SOURCE.test(inside(path)) && !NOT_SOURCE_FILE.test(path)),
-      tests: mine.filter((path) => TEST.test(inside(path))),
+      name: readManifest(workspace, directory).name ?? (directory || 'the repository'),
+      sources: packageFiles.filter((path) => !NOT_SOURCE.test(inside(path)) && !NOT_SOURCE_FILE.test(path)),
+      tests: packageFiles.filter((path) => TEST.test(inside(path))),
     };
   });
 }
 
-export function manifestOf(workspace: string, directory: string): Manifest {
+export function readManifest(workspace: string, directory: string): Manifest {
   try {
     return JSON.parse(readFileSync(join(workspace, directory, 'package.json'), 'utf8')) as Manifest;
   } catch {
@@ -72,24 +72,24 @@ export function manifestOf(workspace: string, directory: string): Manifest {
 }
 
 /** Programs that are not unit test runners, such as linters and bundlers. They would only complain about instrumented code. */
-const LOOKERS =
+const NON_TEST_PROGRAMS =
   /^(?:eslint|standard|semistandard|neostandard|ts-standard|xo|biome|oxlint|oxfmt|prettier|dprint|tsc|tsd|tstyche|attw|publint|knip|echo|license-checker|snazzy|rimraf|rm|markdownlint\S*|commitlint|lockfile-lint|madge|size-limit|nsp|airtap|playwright|cypress|tsup|rollup|webpack|vite|esbuild|tap-mocha-reporter|codecov|snyk)$/;
 const SCRIPTS = ['test:unit', 'unit', 'test-unit', 'test:node', 'tests-only', 'test:ci', 'test'];
 const EXPANSION_DEPTH = 4;
 
 /** Returns the shell commands that run only a package's unit tests. `checks` are the run's known checks, which are preferred. */
 export function unitTestLines(workspace: string, directory: string, checks: readonly CheckLine[]): string[] {
-  const scripts = manifestOf(workspace, directory).scripts ?? {};
+  const scripts = readManifest(workspace, directory).scripts ?? {};
   const given = checks
     .filter((check) => check.kind.startsWith('test') && check.directory === directory)
     .map(({ command }) => command);
   const own = SCRIPTS.find((name) => scripts[name] !== undefined && !/no test specified/.test(scripts[name]));
   const start = given.length > 0 ? given : own === undefined ? [] : [scripts[own]!];
-  const lines = start.flatMap((line) => expanded(line, scripts, 0));
+  const lines = start.flatMap((line) => expandScripts(line, scripts, 0));
   return [...new Set(lines)];
 }
 
-function expanded(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
+function expandScripts(line: string, scripts: Readonly<Record<string, string>>, depth: number): string[] {
   return line
     .split(/\s*(?:&&|;)\s*/)
     .map((part) => part.trim())
@@ -112,10 +112,10 @@ function expanded(line: string, scripts: Readonly<Record<string, string>>, depth
       if (known.length > 0 && depth < EXPANSION_DEPTH)
         return known
           .filter((name) => !/lint|typescript|types?$|format|coverage:|build/.test(name))
-          .flatMap((name) => expanded(scripts[name]!, scripts, depth + 1));
+          .flatMap((name) => expandScripts(scripts[name]!, scripts, depth + 1));
       const bare = withoutCoverage(part);
       const words = bare.split(/\s+/).filter((word) => !/^[A-Z_]+=/.test(word) && word !== 'npx' && word !== 'cross-env');
-      return words.length === 0 || LOOKERS.test(words[0]!) ? [] : [bare];
+      return words.length === 0 || NON_TEST_PROGRAMS.test(words[0]!) ? [] : [bare];
     });
 }
 
@@ -137,17 +137,17 @@ export interface Entry {
 }
 
 /** Returns a package's entry points, each with its published declaration file. Paths are relative to the checkout. */
-export function entriesOf(manifest: Manifest, directory: string, exists: (path: string) => boolean): Entry[] {
+export function typedEntryPoints(manifest: Manifest, directory: string, exists: (path: string) => boolean): Entry[] {
   const entries: Entry[] = [];
-  const place = (path: string): string => posix.join(directory, path);
+  const inPackage = (path: string): string => posix.join(directory, path);
   const add = (code: string | undefined, types: string | undefined): void => {
     const file = [code, `${code}.js`, `${code}/index.js`]
       .filter((path) => path !== undefined)
-      .map(place)
+      .map(inPackage)
       .find(exists);
     if (file === undefined) return;
-    const beside = file.replace(/\.([cm]?)js$/, '.d.$1ts');
-    const declared = types === undefined ? (exists(beside) ? beside : undefined) : place(types);
+    const sibling = file.replace(/\.([cm]?)js$/, '.d.$1ts');
+    const declared = types === undefined ? (exists(sibling) ? sibling : undefined) : inPackage(types);
     if (
       declared !== undefined &&
       declared !== file &&

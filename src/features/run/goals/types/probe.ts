@@ -10,12 +10,12 @@ import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { TaskInput } from './agent.ts';
 import type { DiagnoseAnswer } from './answers.ts';
-import { ask } from './client.ts';
+import { queryCompiler } from './client.ts';
 import type { Mode, PackageScope } from './compiler.ts';
 import { calleesFirst } from './imports.ts';
-import { notIgnored } from '../programs/linted.ts';
-import { packagesOf, unitTestLines, type CheckLine, type Manifest, type Package } from './packages.ts';
-import { record, type Recording } from './record.ts';
+import { withoutLintIgnored } from '../programs/linted.ts';
+import { findPackages, unitTestLines, type CheckLine, type Manifest, type Package } from './packages.ts';
+import { recordTestValues, type Recording } from './record.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { showCommand } from './show-command.ts';
 
@@ -38,7 +38,7 @@ type ProbeLine =
 
 /** No run would finish more tasks than this. */
 const TASKS_MAX = 200;
-const UNTRUE_MAX = 20;
+const CONTRADICTIONS_MAX = 20;
 /** The largest share of the remaining time that the tests may use. The rest is for the compiler and the agents. */
 const RECORDING_SHARE = 0.5;
 /** In a larger monorepo, the user should select a package: `--goal "types packages/x"`. */
@@ -60,55 +60,55 @@ const judge = [process.execPath, fileURLToPath(new URL(`./judge${extension}`, im
 let tasks = 0;
 const ids = new Set<string>();
 
-const say = (line: ProbeLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
-const left = (): number => question.deadline - Date.now();
+const emit = (line: ProbeLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
+const timeLeft = (): number => question.deadline - Date.now();
 
-const all = packagesOf(question.workspace, question.files).filter(
+const all = findPackages(question.workspace, question.files).filter(
   ({ directory, sources }) => sources.length > 0 && (question.argument === null || directory === question.argument),
 );
 if (all.length > PACKAGES_MAX)
-  say({
+  emit({
     note: `only the first ${PACKAGES_MAX} of ${all.length} packages are checked; select one with --goal "types packages/x"`,
   });
-for (const one of all.slice(0, PACKAGES_MAX)) {
-  if (left() < 1000) {
-    say({ note: `${one.name}: types not checked (time limit reached)` });
+for (const pkg of all.slice(0, PACKAGES_MAX)) {
+  if (timeLeft() < 1000) {
+    emit({ note: `${pkg.name}: types not checked (time limit reached)` });
     continue;
   }
   try {
-    await look(one);
+    await probePackage(pkg);
   } catch (error) {
-    say({ note: `${one.name}: cannot check types: ${error instanceof Error ? error.message : String(error)}` });
+    emit({ note: `${pkg.name}: cannot check types: ${error instanceof Error ? error.message : String(error)}` });
   }
 }
 
-async function look(one: Package): Promise<void> {
-  if (mode === 'own' && configOf(one) === undefined) return;
-  if (mode === 'own' && !areDependenciesThere(one)) {
+async function probePackage(pkg: Package): Promise<void> {
+  if (mode === 'own' && findTsConfig(pkg) === undefined) return;
+  if (mode === 'own' && !areDependenciesInstalled(pkg)) {
     // Every import of a missing package would count as an error of the repository.
-    say({ note: `${one.name}: type errors were not counted because its dependencies are not installed` });
+    emit({ note: `${pkg.name}: type errors were not counted because its dependencies are not installed` });
     return;
   }
-  const asked = one.sources.filter((path) => mode === 'own' || /\.[cm]?jsx?$/.test(path));
-  const files = await notIgnored(question.workspace, one.directory, asked);
+  const sources = pkg.sources.filter((path) => mode === 'own' || /\.[cm]?jsx?$/.test(path));
+  const files = await withoutLintIgnored(question.workspace, pkg.directory, sources);
   if (files.length === 0) {
-    if (mode === 'strict') say({ note: `${one.name}: no JavaScript source files` });
+    if (mode === 'strict') emit({ note: `${pkg.name}: no JavaScript source files` });
     return;
   }
-  const scope: PackageScope = { workspace: question.workspace, package: one.directory, mode, files };
+  const scope: PackageScope = { workspace: question.workspace, package: pkg.directory, mode, files };
   const began = Date.now();
-  const diagnosis = await ask({ op: 'diagnose', scope, coverage: true });
-  report(one, files, diagnosis, Date.now() - began);
+  const diagnosis = await queryCompiler({ op: 'diagnose', scope, coverage: true });
+  report(pkg, files, diagnosis, Date.now() - began);
   if (diagnosis.items.length === 0) return;
 
-  const stem = `types-${mode}-${createHash('sha256').update(one.directory).digest('hex').slice(0, 8)}`;
+  const stem = `types-${mode}-${createHash('sha256').update(pkg.directory).digest('hex').slice(0, 8)}`;
   writeFileSync(join(question.shared, `${stem}-sources.json`), JSON.stringify(files));
-  const seen = await recorded(one, files, `${stem}-recording.json`);
+  const seen = await recordTests(pkg, files, `${stem}-recording.json`);
   const recording = seen === null ? null : seen.name;
   if (seen !== null) {
-    const { found } = await ask({ op: 'untrue', scope, recording: join(question.shared, seen.name) });
-    for (const { path, line, says } of found.slice(0, UNTRUE_MAX))
-      say({
+    const { found } = await queryCompiler({ op: 'untrue', scope, recording: join(question.shared, seen.name) });
+    for (const { path, line, says } of found.slice(0, CONTRADICTIONS_MAX))
+      emit({
         finding: {
           kind: 'untrue-annotation',
           title: `${path}:${line}: ${says}`,
@@ -119,15 +119,15 @@ async function look(one: Package): Promise<void> {
         },
       });
   }
-  for (const path of calleesFirst(question.workspace, files)) await task(path, one, scope, diagnosis, stem, recording);
+  for (const path of calleesFirst(question.workspace, files)) await emitTask(path, pkg, scope, diagnosis, stem, recording);
 }
 
-function configOf({ directory }: Package): string | undefined {
+function findTsConfig({ directory }: Package): string | undefined {
   return ['tsconfig.json', 'jsconfig.json'].find((name) => existsSync(join(question.workspace, directory, name)));
 }
 
 /** Whether the package or a parent directory has a `node_modules`. Also true if it declares no dependencies. */
-function areDependenciesThere({ directory }: Package): boolean {
+function areDependenciesInstalled({ directory }: Package): boolean {
   const at = directory === '' ? [] : directory.split('/');
   const above = Array.from({ length: at.length + 1 }, (_, i) => join(question.workspace, ...at.slice(0, i)));
   const manifest = join(question.workspace, directory, 'package.json');
@@ -138,28 +138,28 @@ function areDependenciesThere({ directory }: Package): boolean {
   );
 }
 
-function report(one: Package, files: readonly string[], { items, compiler, coverage }: DiagnoseAnswer, ms: number): void {
-  const where = one.directory === '' ? '' : `${one.directory}: `;
+function report(pkg: Package, files: readonly string[], { items, compiler, coverage }: DiagnoseAnswer, ms: number): void {
+  const where = pkg.directory === '' ? '' : `${pkg.directory}: `;
   const what = mode === 'strict' ? 'errors under checkJs and strict' : "errors under the repository's own tsconfig.json";
-  const per = new Map<string, number>();
-  for (const { path } of items) per.set(path, (per.get(path) ?? 0) + 1);
-  const worst = [...per]
+  const errorsByFile = new Map<string, number>();
+  for (const { path } of items) errorsByFile.set(path, (errorsByFile.get(path) ?? 0) + 1);
+  const worst = [...errorsByFile]
     .toSorted((a, b) => b[1] - a[1])
     .slice(0, 5)
     .map(([path, n]) => `${path} ${n}`)
     .join(', ');
   if (items.length > 0)
-    say({
+    emit({
       finding: {
         kind: 'type-error',
-        title: `${where}${items.length} ${what} in ${per.size} of ${files.length} source files`,
+        title: `${where}${items.length} ${what} in ${errorsByFile.size} of ${files.length} source files`,
         detail: `${worst}; ${compiler}, ${ms} ms; errors in tests and generated files are not counted`,
         path: null,
         line: null,
-        show: showCommand({ mode, directory: one.directory, files, failing: [...per.keys()], compiler, config: configOf(one) }),
+        show: showCommand({ mode, directory: pkg.directory, files, failing: [...errorsByFile.keys()], compiler, config: findTsConfig(pkg) }),
       },
     });
-  say({
+  emit({
     measure: {
       name: mode === 'strict' ? 'strict-errors' : 'type-errors',
       value: items.length,
@@ -169,7 +169,7 @@ function report(one: Package, files: readonly string[], { items, compiler, cover
   });
   if (coverage !== null && coverage.identifiers > 0) {
     const share = Math.round((1000 * coverage.typed) / coverage.identifiers) / 10;
-    say({
+    emit({
       measure: {
         name: 'type-coverage',
         value: share,
@@ -190,37 +190,37 @@ function testLine(commands: readonly string[]): string {
  * Runs the tests under the recorder. Returns the recording's file name in the shared directory, or reports why there is none and
  * returns null.
  */
-async function recorded(
-  one: Package,
+async function recordTests(
+  pkg: Package,
   files: readonly string[],
   name: string,
 ): Promise<{ readonly name: string; readonly commands: readonly string[] } | null> {
-  const commands = unitTestLines(question.workspace, one.directory, question.checks);
+  const commands = unitTestLines(question.workspace, pkg.directory, question.checks);
   if (commands.length === 0) {
-    say({ note: `${one.name}: no test command was found, so no type can be checked against real values` });
+    emit({ note: `${pkg.name}: no test command was found, so no type can be checked against real values` });
     return null;
   }
   const began = Date.now();
-  const budgetMs = left() * RECORDING_SHARE;
+  const budgetMs = timeLeft() * RECORDING_SHARE;
   const run = (lines: readonly string[], deadlineMs: number): Promise<Recording> =>
-    record({
+    recordTestValues({
       workspace: question.workspace,
-      package: one.directory,
+      package: pkg.directory,
       files,
       commands: lines,
       deadlineMs: Math.max(0, Math.floor(deadlineMs)),
     });
   let recording = await run(commands, budgetMs);
-  if (seenIn(recording) === 0) {
+  if (countRecordedFunctions(recording) === 0) {
     // A runner that builds or lints first may never reach the tests, so retry with Node's built-in runner.
-    const direct = nodeTests(one);
+    const direct = nodeTests(pkg);
     if (direct !== null) recording = await run([direct], budgetMs - (Date.now() - began));
   }
   const functions = Object.values(recording.files).flatMap((file) => file.functions);
-  const seen = seenIn(recording);
+  const seen = countRecordedFunctions(recording);
   const ran = recording.commands.map((line) => (line.length > 100 ? `${line.slice(0, 100)}…` : line)).join(' && ');
-  for (const note of recording.notes.slice(0, 5)) say({ note: `${one.name}: ${note.slice(0, 300)}` });
-  say({
+  for (const note of recording.notes.slice(0, 5)) emit({ note: `${pkg.name}: ${note.slice(0, 300)}` });
+  emit({
     measure: {
       name: 'functions-seen',
       value: seen,
@@ -233,47 +233,47 @@ async function recorded(
   return { name, commands: recording.commands };
 }
 
-function seenIn(recording: Recording): number {
+function countRecordedFunctions(recording: Recording): number {
   return Object.values(recording.files).reduce((sum, { functions }) => sum + functions.filter((slot) => slot !== null).length, 0);
 }
 
 /** Returns a `node --test` command for the package's tests that use that runner, or null if there are none. */
-function nodeTests(one: Package): string | null {
-  const tests = one.tests
+function nodeTests(pkg: Package): string | null {
+  const tests = pkg.tests
     .filter(
       (path) => /\.[cm]?js$/.test(path) && /['"](?:node:)?test['"]/.test(readFileSync(join(question.workspace, path), 'utf8')),
     )
     .slice(0, TEST_FILES_MAX);
-  const inside = tests.map((path) => (one.directory === '' ? path : path.slice(one.directory.length + 1)));
+  const inside = tests.map((path) => (pkg.directory === '' ? path : path.slice(pkg.directory.length + 1)));
   return inside.length === 0 ? null : `node --test ${inside.map(shellWord).join(' ')}`;
 }
 
-async function task(
+async function emitTask(
   path: string,
-  one: Package,
+  pkg: Package,
   scope: PackageScope,
   { items }: DiagnoseAnswer,
   stem: string,
   recording: string | null,
 ): Promise<void> {
-  const here = items.filter((item) => item.path === path);
-  if (here.length === 0 || tasks >= TASKS_MAX) return;
-  if (!(await promising(path, scope, recording))) return;
+  const fileErrors = items.filter((item) => item.path === path);
+  if (fileErrors.length === 0 || tasks >= TASKS_MAX) return;
+  if (!(await isFixable(path, scope, recording))) return;
   tasks += 1;
-  const errors = here
+  const errors = fileErrors
     .slice(0, ERRORS_SHOWN)
     .map(({ line, column, code, message }) => `${path}:${line}:${column} TS${code} ${message}`.slice(0, ERROR_LENGTH));
-  const input: TaskInput = { file: path, package: one.directory, mode, sources: `${stem}-sources.json`, recording, errors };
-  say({
+  const input: TaskInput = { file: path, package: pkg.directory, mode, sources: `${stem}-sources.json`, recording, errors };
+  emit({
     task: {
-      id: idOf(path),
+      id: uniqueTaskId(path),
       title: mode === 'strict' ? `Add types to ${path}` : `Fix type errors in ${path}`,
-      text: text(path),
+      text: taskText(path),
       needs: [],
       claims: [path],
       checks: [],
       agent: null,
-      estimate: 2000 + 100 * here.length,
+      estimate: 2000 + 100 * fileErrors.length,
       rivals,
       judge,
       mends: null,
@@ -286,11 +286,11 @@ async function task(
  * Whether a task for this file could succeed. The built-in agents are tried in advance, to avoid creating tasks that they cannot
  * do. Any other agent is assumed to be able to.
  */
-async function promising(path: string, scope: PackageScope, recording: string | null): Promise<boolean> {
-  if (rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) || left() < PROPOSALS_MS) return true;
+async function isFixable(path: string, scope: PackageScope, recording: string | null): Promise<boolean> {
+  if (rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) || timeLeft() < PROPOSALS_MS) return true;
   for (const agent of ['recorder', 'infer'] as const) {
     if (agent === 'recorder' && recording === null) continue;
-    const answer = await ask({
+    const answer = await queryCompiler({
       op: 'annotate',
       scope,
       agent,
@@ -304,7 +304,7 @@ async function promising(path: string, scope: PackageScope, recording: string | 
 }
 
 /** Returns the task text. It becomes the commit body, so it states only the request. The errors are in the task's input. */
-function text(path: string): string {
+function taskText(path: string): string {
   const what =
     mode === 'strict'
       ? `Add accurate JSDoc types to ${path}, in the style of the file. Do not change any code.`
@@ -313,7 +313,7 @@ function text(path: string): string {
 }
 
 /** Returns a unique task id such as `types-lib-parse-url`, adding a number if two paths give the same id. */
-function idOf(path: string): string {
+function uniqueTaskId(path: string): string {
   const bare = path
     .replace(/\.[cm]?[jt]sx?$/, '')
     .replace(/[^\w]+/g, '-')

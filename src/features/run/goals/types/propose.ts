@@ -4,14 +4,14 @@
  * partial JSDoc block would be misleading.
  */
 import type classic from 'typescript-classic';
-import { isTyped, isWritable, type FunctionTypes, type ParameterType, type Proposal } from './annotate.ts';
+import { isTypeScriptFile, canAnnotate, type FunctionTypes, type ParameterType, type Proposal } from './annotate.ts';
 import type { Compiler } from './compiler.ts';
 import { relativeImport } from './imports.ts';
-import { classesOf, functionsOf, parametersOf, type FunctionNode } from './functions.ts';
+import { listClasses, listFunctions, valueParameters, type FunctionNode } from './functions.ts';
 import type { FileRecording } from './record.ts';
-import { written, type ClassName } from './shapes.ts';
-import { shippedTypes } from './shipped.ts';
-import { parameterShape, typesOf } from './truth.ts';
+import { shapeToType, type ClassName } from './shapes.ts';
+import { readDeclaredTypes } from './shipped.ts';
+import { parameterShape, collectAnnotations } from './truth.ts';
 
 /** Error codes for a parameter with an implicit `any` type. */
 const UNTYPED_PARAMETER = new Set([7006, 7019, 7051]);
@@ -20,7 +20,7 @@ const UNTYPED_VARIABLE = new Set([7034, 7008, 7005, 7018, 7022]);
 /** The fewest recorded values from which a type is inferred. Fewer could be a coincidence. */
 const VALUES_MIN = 3;
 
-interface Wanted {
+interface UntypedFunction {
   readonly node: FunctionNode;
   readonly place: number;
   /** Indices of the parameters that have no type. */
@@ -28,7 +28,7 @@ interface Wanted {
 }
 
 /** Returns the functions that have implicit-`any` parameters and can be annotated. */
-function wanted(compiler: Compiler, path: string): Wanted[] {
+function untypedFunctions(compiler: Compiler, path: string): UntypedFunction[] {
   const { ts } = compiler;
   const source = compiler.source(path);
   if (source === undefined) return [];
@@ -38,53 +38,53 @@ function wanted(compiler: Compiler, path: string): Wanted[] {
       .items.filter((item) => item.path === path && UNTYPED_PARAMETER.has(item.code))
       .map(({ start }) => start),
   );
-  const found: Wanted[] = [];
-  functionsOf(ts, source).forEach((node, place) => {
-    const parameters = parametersOf(ts, node);
+  const found: UntypedFunction[] = [];
+  listFunctions(ts, source).forEach((node, place) => {
+    const parameters = valueParameters(ts, node);
     const untyped = parameters.flatMap((parameter, index) =>
       starts.has(parameter.getStart(source)) || starts.has(parameter.name.getStart(source)) ? [index] : [],
     );
-    const whole = parameters.every(
+    const hasSimpleParameters = parameters.every(
       (parameter) => ts.isIdentifier(parameter.name) || parameter.type !== undefined || ts.getJSDocType(parameter) !== undefined,
     );
-    if (untyped.length > 0 && whole && isWritable(ts, source, node)) found.push({ node, place, untyped });
+    if (untyped.length > 0 && hasSimpleParameters && canAnnotate(ts, source, node)) found.push({ node, place, untyped });
   });
   return found;
 }
 
-export function fromRecording(compiler: Compiler, path: string, recording: FileRecording, packageDirectory: string): Proposal[] {
+export function proposeFromRecording(compiler: Compiler, path: string, recording: FileRecording, packageDirectory: string): Proposal[] {
   const { ts } = compiler;
-  const shipped = shippedTypes(compiler, packageDirectory);
+  const shipped = readDeclaredTypes(compiler, packageDirectory);
   const out: Proposal[] = [];
-  for (const { node, place, untyped } of wanted(compiler, path)) {
+  for (const { node, place, untyped } of untypedFunctions(compiler, path)) {
     const slot = recording.functions[place];
     if (slot === null || slot === undefined || slot.calls < VALUES_MIN) continue;
-    const nameOf = namesAt(compiler, path, node);
+    const resolveClassName = classNameResolver(compiler, path, node);
     const types: ParameterType[] = [];
-    const parameters = parametersOf(ts, node);
+    const parameters = valueParameters(ts, node);
     for (const index of untyped) {
       // Prefer the package's published declarations to whatever the tests happen to pass.
-      const promised = shipped.parameter(node, index)?.written(path) ?? null;
-      if (promised !== null) {
-        types.push({ index, ...promised, rest: false });
+      const declared = shipped.parameter(node, index)?.written(path) ?? null;
+      if (declared !== null) {
+        types.push({ index, ...declared, rest: false });
         continue;
       }
       const seen = parameterShape(ts, node, index, slot);
       const rest = parameters[index]!.dotDotDotToken !== undefined;
-      const of = rest ? seen.a?.e : seen;
-      if (of === undefined || of.n - (of.u ?? 0) < VALUES_MIN) break;
+      const shape = rest ? seen.a?.e : seen;
+      if (shape === undefined || shape.n - (shape.u ?? 0) < VALUES_MIN) break;
       const omitted = slot.calls - (slot.given[index]?.n ?? 0) > 0;
       // `undefined` means optional only for trailing parameters. Before a parameter that is always passed, it is an ordinary
       // value.
       const optional =
         !rest &&
-        of.u !== undefined &&
+        shape.u !== undefined &&
         (omitted ||
           parameters
             .slice(index + 1)
             .every((later, i) => later.initializer !== undefined || (parameterShape(ts, node, index + 1 + i, slot).u ?? 0) > 0));
-      const { u: _, ...without } = of;
-      const type = written(optional || rest ? without : of, nameOf);
+      const { u: _, ...without } = shape;
+      const type = shapeToType(optional || rest ? without : shape, resolveClassName);
       if (type === null) break;
       types.push({ index, type, optional, rest });
     }
@@ -97,7 +97,7 @@ export function fromRecording(compiler: Compiler, path: string, recording: FileR
  * Well-known classes that may be named in a type. Streams and emitters are excluded, because the subclass that a test passes is
  * arbitrary.
  */
-const FAMILIAR: Readonly<Record<string, string>> = {
+const WELL_KNOWN_CLASSES: Readonly<Record<string, string>> = {
   'global#Buffer': 'Buffer',
   'global#Date': 'Date',
   'global#RegExp': 'RegExp',
@@ -111,7 +111,7 @@ const FAMILIAR: Readonly<Record<string, string>> = {
   'node:http#ServerResponse': "import('node:http').ServerResponse",
 };
 
-function namesAt(compiler: Compiler, path: string, node: FunctionNode): ClassName {
+function classNameResolver(compiler: Compiler, path: string, node: FunctionNode): ClassName {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
   const inScope = (name: string): classic.Symbol | undefined =>
@@ -119,23 +119,23 @@ function namesAt(compiler: Compiler, path: string, node: FunctionNode): ClassNam
   return (label) => {
     const own = /^own:(.*)#([fc])(\d+)$/.exec(label);
     if (own === null) {
-      const familiar = FAMILIAR[label];
-      if (familiar === undefined) return null;
+      const wellKnown = WELL_KNOWN_CLASSES[label];
+      if (wellKnown === undefined) return null;
       // A class in the package may shadow the name.
-      const symbol = inScope(familiar);
-      const shadowed = symbol?.declarations?.some((one) => compiler.relative(one.getSourceFile().fileName) !== null) ?? false;
-      return shadowed ? null : familiar;
+      const symbol = inScope(wellKnown);
+      const shadowed = symbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) ?? false;
+      return shadowed ? null : wellKnown;
     }
     const [, file, kind, number] = own;
     const source = compiler.source(file!);
     if (source === undefined) return null;
-    const owner = kind === 'c' ? classesOf(ts, source)[Number(number)] : functionsOf(ts, source)[Number(number)];
+    const owner = kind === 'c' ? listClasses(ts, source)[Number(number)] : listFunctions(ts, source)[Number(number)];
     const name =
       owner?.name?.getText(source) ??
       (owner !== undefined && ts.isVariableDeclaration(owner.parent) ? owner.parent.name.getText(source) : undefined);
     if (name === undefined || !/^[A-Z]\w*$/.test(name)) return null;
-    const here = inScope(name);
-    if (here?.declarations?.some((one) => compiler.relative(one.getSourceFile().fileName) !== null) === true) return name;
+    const localSymbol = inScope(name);
+    if (localSymbol?.declarations?.some((one) => compiler.checkoutPath(one.getSourceFile().fileName) !== null) === true) return name;
     const specifier = relativeImport(path, file!);
     const module = checker.getSymbolAtLocation(source);
     const exported = module !== undefined && checker.getExportsOfModule(module).some((symbol) => symbol.name === name);
@@ -143,22 +143,22 @@ function namesAt(compiler: Compiler, path: string, node: FunctionNode): ClassNam
   };
 }
 
-export function fromUsage(compiler: Compiler, path: string): Proposal[] {
+export function proposeFromUsage(compiler: Compiler, path: string): Proposal[] {
   const { ts } = compiler;
   const source = compiler.source(path);
   if (source === undefined) return [];
   const out: Proposal[] = [];
-  for (const { node, place, untyped } of wanted(compiler, path)) {
-    const parameters = parametersOf(ts, node);
+  for (const { node, place, untyped } of untypedFunctions(compiler, path)) {
+    const parameters = valueParameters(ts, node);
     const name = parameters[untyped[0]!]!.name;
     const fixed = fixedText(compiler, path, name.getStart(source), name.end, 7006);
     if (fixed === null) continue;
     const after = ts.createSourceFile(path, fixed, ts.ScriptTarget.Latest, true);
-    const types = typesOf(ts, after).declared;
+    const types = collectAnnotations(ts, after).declared;
     const found = untyped.flatMap((index): ParameterType[] => {
       const type = types.find((one) => one.place === place && one.index === index);
       if (type === undefined) return [];
-      const parameter = parametersOf(ts, functionsOf(ts, after)[place]!)[index]!;
+      const parameter = valueParameters(ts, listFunctions(ts, after)[place]!)[index]!;
       const rest = parameter.dotDotDotToken !== undefined;
       const bracketed =
         ts.getJSDocParameterTags(parameter).some((tag) => tag.isBracketed) || parameter.questionToken !== undefined;
@@ -166,9 +166,9 @@ export function fromUsage(compiler: Compiler, path: string): Proposal[] {
         .getText(after)
         .replace(/^\.\.\./, '')
         .replace(/\s+/g, ' ');
-      return [{ index, type: rest && isTyped(path) ? text.replace(/\[\]$/, '') : text, optional: bracketed, rest }];
+      return [{ index, type: rest && isTypeScriptFile(path) ? text.replace(/\[\]$/, '') : text, optional: bracketed, rest }];
     });
-    if (found.length === untyped.length && found.every(({ type }) => isPlain(type)))
+    if (found.length === untyped.length && found.every(({ type }) => isSimpleType(type)))
       out.push({ kind: 'function', place, parameters: found } satisfies FunctionTypes);
   }
   return [...out, ...variablesFromUsage(compiler, path)];
@@ -189,13 +189,13 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
     if (fixed === null) continue;
     const after = ts.createSourceFile(path, fixed, ts.ScriptTarget.Latest, true);
     const had = new Map<string, number>();
-    for (const { node, name } of typesOf(ts, source).declared) had.set(`${name} ${node.getText(source)}`, 1);
-    const added = typesOf(ts, after).declared.find(
+    for (const { node, name } of collectAnnotations(ts, source).declared) had.set(`${name} ${node.getText(source)}`, 1);
+    const added = collectAnnotations(ts, after).declared.find(
       ({ index, name, node }) => index === -3 && !had.has(`${name} ${node.getText(after)}`),
     );
     const statement = statementAt(ts, source, token);
     const type = added?.node.getText(after).replace(/\s+/g, ' ');
-    if (type === undefined || statement === null || !isPlain(type)) continue;
+    if (type === undefined || statement === null || !isSimpleType(type)) continue;
     const at = statement.getStart(source, false);
     if (!out.some((one) => one.kind === 'statement' && one.start === at)) out.push({ kind: 'statement', start: at, type });
   }
@@ -206,7 +206,7 @@ function variablesFromUsage(compiler: Compiler, path: string): Proposal[] {
 function fixedText(compiler: Compiler, path: string, start: number, end: number, code: number): string | null {
   const { ts, service } = compiler;
   const fixes = service.getCodeFixesAtPosition(
-    compiler.virtual(path),
+    compiler.virtualPath(path),
     start,
     end,
     [code],
@@ -214,7 +214,7 @@ function fixedText(compiler: Compiler, path: string, start: number, end: number,
     {},
   );
   const fix = fixes.find(({ fixName }) => fixName === 'inferFromUsage');
-  const changes = fix?.changes.find(({ fileName }) => fileName === compiler.virtual(path))?.textChanges;
+  const changes = fix?.changes.find(({ fileName }) => fileName === compiler.virtualPath(path))?.textChanges;
   if (changes === undefined || fix!.changes.length !== 1) return null;
   let text = compiler.text(path);
   for (const { span, newText } of changes.toSorted((a, b) => b.span.start - a.span.start))
@@ -223,7 +223,7 @@ function fixedText(compiler: Compiler, path: string, start: number, end: number,
 }
 
 /** Whether a type is simple enough to accept: a name, an array or collection of names, or a union of up to three. */
-function isPlain(type: string): boolean {
+function isSimpleType(type: string): boolean {
   return (
     type.length <= 60 &&
     !/[{}<>()=]/.test(type.replace(/\(([\w | ]+)\)\[\]/g, '$1').replace(/^(?:Map|Set|Array|Promise)<([\w, |[\]]+)>$/, '$1')) &&

@@ -22,11 +22,11 @@ import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { compilerFor } from './compiler.ts';
-import { classesOf, codeHash, functionsOf } from './functions.ts';
+import { listClasses, codeHash, listFunctions } from './functions.ts';
 import { instrument } from './instrument.ts';
 import { unitTestLines } from './packages.ts';
 import { recorderRuntime } from './recorder-runtime.ts';
-import { union, type Shape, type Slot } from './shapes.ts';
+import { mergeShapes, type Shape, type Slot } from './shapes.ts';
 
 export interface Recording {
   readonly commands: readonly string[];
@@ -54,9 +54,9 @@ export interface RecordRequest {
 
 /** Each test process writes one file. Files beyond this limit are ignored. */
 const PARTS_MAX = 4096;
-const STAND_STILL_MS = 2_000; // between SIGTERM and SIGKILL
+const KILL_GRACE_MS = 2_000; // between SIGTERM and SIGKILL
 
-export async function record(request: RecordRequest): Promise<Recording> {
+export async function recordTestValues(request: RecordRequest): Promise<Recording> {
   const started = Date.now();
   const directory = realpathSync(mkdtempSync(join(tmpdir(), 'skein-record-')));
   try {
@@ -78,7 +78,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
 
   const notes: string[] = [];
   const owners = new Map<string, string>();
-  const placed: { path: string; first: number; count: number; code: string }[] = [];
+  const instrumentedFiles: { path: string; first: number; count: number; code: string }[] = [];
   let [firstFunction, firstClass] = [0, 0];
   for (const path of files) {
     const text = readFileSync(join(copy, path), 'utf8');
@@ -89,11 +89,11 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
       continue;
     }
     writeFileSync(join(copy, path), done.text);
-    const count = functionsOf(ts, source).length;
+    const count = listFunctions(ts, source).length;
     for (let i = 0; i < count; i++) owners.set(`own#f${firstFunction + i}`, `own:${path}#f${i}`);
-    const classes = classesOf(ts, source).length;
+    const classes = listClasses(ts, source).length;
     for (let i = 0; i < classes; i++) owners.set(`own#c${firstClass + i}`, `own:${path}#c${i}`);
-    placed.push({ path, first: firstFunction, count, code: codeHash(ts, path, text) });
+    instrumentedFiles.push({ path, first: firstFunction, count, code: codeHash(ts, path, text) });
     firstFunction += count;
     firstClass += classes;
   }
@@ -116,7 +116,7 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
   for (const name of readdirSync(parts)
     .filter((file) => file.endsWith('.json'))
     .slice(0, PARTS_MAX)) {
-    const slots = JSON.parse(rename(readFileSync(join(parts, name), 'utf8'), owners)) as Record<string, Slot>;
+    const slots = JSON.parse(stabilizeLabels(readFileSync(join(parts, name), 'utf8'), owners)) as Record<string, Slot>;
     for (const [id, slot] of Object.entries(slots)) {
       const list = seen.get(Number(id));
       if (list === undefined) seen.set(Number(id), [slot]);
@@ -124,18 +124,18 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
     }
   }
   const out: Record<string, FileRecording> = {};
-  for (const { path, first, count, code } of placed) {
-    out[path] = { code, functions: Array.from({ length: count }, (_, i) => joined(seen.get(first + i) ?? [])) };
+  for (const { path, first, count, code } of instrumentedFiles) {
+    out[path] = { code, functions: Array.from({ length: count }, (_, i) => mergeSlots(seen.get(first + i) ?? [])) };
   }
   return { commands: request.commands, exits, durationMs: Date.now() - started, notes, files: out };
 }
 
 /** Replaces class labels, whose numeric ids are specific to this run, with stable ones made of the file and index. */
-function rename(text: string, owners: ReadonlyMap<string, string>): string {
+function stabilizeLabels(text: string, owners: ReadonlyMap<string, string>): string {
   return text.replace(/own#[fc]\d+/g, (label) => owners.get(label) ?? label);
 }
 
-function joined(slots: readonly Slot[]): Slot | null {
+function mergeSlots(slots: readonly Slot[]): Slot | null {
   const good = slots.filter(({ calls }) => calls > 0);
   if (good.length === 0) return null;
   const most = Math.max(...good.map(({ given }) => given.length));
@@ -143,9 +143,9 @@ function joined(slots: readonly Slot[]): Slot | null {
   return {
     calls: good.reduce((sum, { calls }) => sum + calls, 0),
     threw: slots.reduce((sum, { threw }) => sum + threw, 0),
-    given: Array.from({ length: most }, (_, i) => union(good.map(({ given }) => given[i] ?? none))),
-    self: union(good.map(({ self }) => self)),
-    result: union(good.map(({ result }) => result)),
+    given: Array.from({ length: most }, (_, i) => mergeShapes(good.map(({ given }) => given[i] ?? none))),
+    self: mergeShapes(good.map(({ self }) => self)),
+    result: mergeShapes(good.map(({ result }) => result)),
   };
 }
 
@@ -200,7 +200,7 @@ function run(line: string, cwd: string, deadlineMs: number): Promise<number | nu
         late = true;
         end('SIGTERM');
       }, deadlineMs),
-      setTimeout(() => end('SIGKILL'), deadlineMs + STAND_STILL_MS),
+      setTimeout(() => end('SIGKILL'), deadlineMs + KILL_GRACE_MS),
     ];
     const done = (code: number | null): void => {
       timers.forEach(clearTimeout);
@@ -227,7 +227,7 @@ if (import.meta.main) {
     console.error('record: name a checkout and at least one source: node record.ts <checkout> lib/index.js');
     process.exit(2);
   }
-  const recording = await record({
+  const recording = await recordTestValues({
     workspace,
     package: values.package,
     files,

@@ -13,7 +13,7 @@
 type Constructor = Function;
 
 /** A mutable form of `Shape`. shapes.ts documents the one-letter fields, each of which counts the values of one kind. */
-interface Seen {
+interface MutableShape {
   n: number;
   u?: number;
   l?: number;
@@ -24,28 +24,28 @@ interface Seen {
   s?: { n: number; v: unknown[] | null };
   d?: { n: number; v: unknown[] | null };
   f?: { n: number; k: number };
-  a?: { n: number; e: Seen; m: number };
-  o?: SeenMembers;
-  c?: Record<string, SeenMembers>;
+  a?: { n: number; e: MutableShape; m: number };
+  o?: MutableMembers;
+  c?: Record<string, MutableMembers>;
 }
-interface SeenMembers {
+interface MutableMembers {
   n: number;
-  p: Record<string, Seen>;
+  p: Record<string, MutableShape>;
   m: number;
 }
-interface SeenSlot {
+interface MutableSlot {
   calls: number;
   threw: number;
-  given: Seen[];
-  self: Seen;
-  result: Seen;
+  given: MutableShape[];
+  self: MutableShape;
+  result: MutableShape;
 }
 interface Call {
   readonly id: number;
-  readonly given: (Seen | string)[];
-  readonly self: Seen | null;
+  readonly given: (MutableShape | string)[];
+  readonly self: MutableShape | null;
   readonly full: boolean;
-  result: Seen | null;
+  result: MutableShape | null;
   failed: boolean;
   promise: object | null;
 }
@@ -63,11 +63,11 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const { stringify } = JSON;
   const { hrtime } = process;
   const now = (): bigint => hrtime.bigint();
-  const Memory = Map;
-  const WeakMemory = WeakMap;
+  const NativeMap = Map;
+  const NativeWeakMap = WeakMap;
   const { apply } = Reflect;
-  const entriesOf = getOwnPropertyDescriptor(Map.prototype, 'entries')!.value as Constructor;
-  const valuesOf = getOwnPropertyDescriptor(Set.prototype, 'values')!.value as Constructor;
+  const mapEntries = getOwnPropertyDescriptor(Map.prototype, 'entries')!.value as Constructor;
+  const setValues = getOwnPropertyDescriptor(Set.prototype, 'values')!.value as Constructor;
   const nextEntry = getOwnPropertyDescriptor(getPrototypeOf(new Map().entries()), 'next')!.value as Constructor;
   const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!.value as Constructor;
 
@@ -80,13 +80,13 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const CHAIN = 12;
   const CALLS_IN_FULL = 500; // after this many, only every 32nd call is described in depth and the others shallowly
   const PENDING = 128; // the most unsettled promises that are tracked
-  const REST_MS = 10; // flush this soon after a call, since a runner may kill its worker right after the last test
+  const FLUSH_DELAY_MS = 10; // flush this soon after a call, since a runner may kill its worker right after the last test
   // During continuous calls, flush at most this often and spend at most a tenth of the time on it.
   const FLUSH_NS_MIN = 2_000_000n;
   const FLUSH_COST = 10n;
 
   // ---- classes by identity ------------------------------------------------------------------------------------------
-  const known = new Memory<unknown, string>();
+  const known = new NativeMap<unknown, string>();
   const common =
     'Object Function Array Error TypeError RangeError SyntaxError ReferenceError EvalError URIError AggregateError Date RegExp Map Set WeakMap WeakSet Promise ArrayBuffer SharedArrayBuffer DataView Uint8Array Int8Array Uint16Array Int16Array Uint32Array Int32Array Float32Array Float64Array String Number Boolean Buffer URL URLSearchParams AbortController AbortSignal EventTarget';
   for (const name of common.split(' ')) {
@@ -95,7 +95,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
   // Node's built-in classes by module. A module is loaded only when a class of that name is seen, because loading all of them
   // would add 80 ms to every test process.
-  const homes: Record<string, string> = {
+  const builtinClasses: Record<string, string> = {
     http: 'Agent ClientRequest IncomingMessage OutgoingMessage Server ServerResponse',
     https: 'Agent Server',
     http2: 'Http2ServerRequest Http2ServerResponse',
@@ -112,31 +112,31 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     diagnostics_channel: 'Channel',
     readline: 'Interface',
   };
-  const owned = new WeakMemory<object, string>();
-  const strangers = new WeakMemory<object, string>();
+  const ownLabels = new NativeWeakMap<object, string>();
+  const foreignLabels = new NativeWeakMap<object, string>();
 
   function label(constructor: Constructor): string {
-    const met = owned.get(constructor) ?? known.get(constructor) ?? strangers.get(constructor);
-    if (met !== undefined) return met;
+    const cached = ownLabels.get(constructor) ?? known.get(constructor) ?? foreignLabels.get(constructor);
+    if (cached !== undefined) return cached;
     const written: unknown = getOwnPropertyDescriptor(constructor, 'name')?.value;
     const name = typeof written === 'string' ? written.slice(0, 60) : '';
     let found = `other#${name}`;
     if (name !== '' && getOwnPropertyDescriptor(globalThis, name)?.value === constructor) found = `global#${name}`;
     else
-      for (const id of keys(homes)) {
-        if (!homes[id]!.split(' ').includes(name)) continue;
+      for (const id of keys(builtinClasses)) {
+        if (!builtinClasses[id]!.split(' ').includes(name)) continue;
         if ((load(`node:${id}`) as Record<string, unknown>)[name] !== constructor) continue;
         found = `node:${id}#${name}`;
         break;
       }
-    strangers.set(constructor, found);
+    foreignLabels.set(constructor, found);
     return found;
   }
 
   /**
    * Returns the class labels along an object's prototype chain. Empty for a plain object, and null if the chain contains a proxy.
    */
-  function chainOf(value: object): string[] | null {
+  function classChain(value: object): string[] | null {
     const labels: string[] = [];
     let proto = getPrototypeOf(value) as object | null;
     for (let depth = 0; proto !== null && depth < CHAIN; depth++) {
@@ -158,7 +158,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   // ---- shapes -------------------------------------------------------------------------------------------------------
   const unseen = (): void => undefined;
 
-  function describe(value: unknown, depth: number): Seen {
+  function describe(value: unknown, depth: number): MutableShape {
     if (value === undefined) return { n: 1, u: 1 };
     if (value === null) return { n: 1, l: 1 };
     if (typeof value === 'boolean') return { n: 1, b: value ? [1, 0] : [0, 1] };
@@ -167,21 +167,21 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     if (typeof value === 'bigint') return { n: 1, i: 1 };
     if (typeof value === 'symbol') return { n: 1, y: 1 };
     if (value === unseen || isProxy(value)) return { n: 1, x: 1 };
-    if (typeof value === 'function') return { n: 1, f: { n: 1, k: owned.has(value) || isClass(value) ? 1 : 0 } };
+    if (typeof value === 'function') return { n: 1, f: { n: 1, k: ownLabels.has(value) || isClass(value) ? 1 : 0 } };
     return describeObject(value, depth);
   }
 
-  function describeObject(value: object, depth: number): Seen {
+  function describeObject(value: object, depth: number): MutableShape {
     if (isArray(value)) {
-      const elements: Seen = { n: 0 };
+      const elements: MutableShape = { n: 0 };
       const length = value.length < ELEMENTS ? value.length : ELEMENTS;
       if (depth < DEPTH) for (let i = 0; i < length; i++) merge(elements, property(value, i, depth + 1));
       else if (length > 0) merge(elements, { n: 1, x: 1 });
       return { n: 1, a: { n: 1, e: elements, m: value.length > ELEMENTS ? 1 : 0 } };
     }
-    const chain = chainOf(value);
+    const chain = classChain(value);
     if (chain === null) return { n: 1, x: 1 };
-    const members: SeenMembers = { n: 1, p: {}, m: 0 };
+    const members: MutableMembers = { n: 1, p: {}, m: 0 };
     if (chain.length > 0) {
       if (depth < DEPTH && (chain[0] === 'global#Map' || chain[0] === 'global#Set'))
         contents(value, chain[0] === 'global#Map', members, depth);
@@ -193,10 +193,10 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return { n: 1, o: members };
   }
 
-  function contents(value: object, map: boolean, members: SeenMembers, depth: number): void {
-    const iterator: unknown = apply(map ? entriesOf : valuesOf, value, []);
-    const key: Seen = { n: 0 };
-    const held: Seen = { n: 0 };
+  function contents(value: object, map: boolean, members: MutableMembers, depth: number): void {
+    const iterator: unknown = apply(map ? mapEntries : setValues, value, []);
+    const key: MutableShape = { n: 0 };
+    const held: MutableShape = { n: 0 };
     for (let count = 0; count < ELEMENTS; count++) {
       const item = apply(map ? nextEntry : nextValue, iterator, []) as { done: boolean; value: unknown };
       if (item.done) break;
@@ -210,7 +210,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     members.p['value'] = held;
   }
 
-  function property(value: object, key: PropertyKey, depth: number): Seen {
+  function property(value: object, key: PropertyKey, depth: number): MutableShape {
     const descriptor = getOwnPropertyDescriptor(value, key);
     if (descriptor === undefined) return { n: 1, u: 1 };
     return hasOwn(descriptor, 'value') ? describe(descriptor.value, depth) : { n: 1, x: 1 };
@@ -220,7 +220,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return getOwnPropertyDescriptor(value, 'prototype')?.writable === false;
   }
 
-  function merge(into: Seen, from: Seen): void {
+  function merge(into: MutableShape, from: MutableShape): void {
     into.n += from.n;
     if (from.u !== undefined) into.u = (into.u ?? 0) + from.u;
     if (from.l !== undefined) into.l = (into.l ?? 0) + from.l;
@@ -259,7 +259,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return into;
   }
 
-  function mergeMembers(into: SeenMembers | undefined, from: SeenMembers): SeenMembers {
+  function mergeMembers(into: MutableMembers | undefined, from: MutableMembers): MutableMembers {
     const all = into ?? { n: 0, p: {}, m: 0 };
     all.n += from.n;
     all.m += from.m;
@@ -273,16 +273,16 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   // ---- calls --------------------------------------------------------------------------------------------------------
-  const slots = new Memory<number, SeenSlot>();
+  const slots = new NativeMap<number, MutableSlot>();
   const pending: { call: Call; promise: object }[] = [];
-  const later = setTimeout;
+  const nativeSetTimeout = setTimeout;
   let waiting = false;
   let busy = false;
   let flushed = 0n;
   let pause = FLUSH_NS_MIN;
   let entered = 0;
 
-  function slotOf(id: number): SeenSlot {
+  function ensureSlot(id: number): MutableSlot {
     let slot = slots.get(id);
     if (slot === undefined) slots.set(id, (slot = { calls: 0, threw: 0, given: [], self: { n: 0 }, result: { n: 0 } }));
     return slot;
@@ -292,7 +292,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
    * Fast path for a primitive whose kind was already seen here and that adds no new information. Returns a one-letter code for
    * it, or else null.
    */
-  function kindOf(value: unknown, seen: Seen | undefined): string | null {
+  function repeatedKind(value: unknown, seen: MutableShape | undefined): string | null {
     if (seen === undefined) return null;
     if (typeof value === 'string') return seen.s?.v === null ? 's' : null;
     if (typeof value === 'number') return seen.d?.v === null ? 'd' : null;
@@ -301,7 +301,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return value === null && seen.l !== undefined ? 'l' : null;
   }
 
-  function again(seen: Seen, kind: string): void {
+  function countRepeat(seen: MutableShape, kind: string): void {
     seen.n += 1;
     if (kind === 's') seen.s!.n += 1;
     else if (kind === 'd') seen.d!.n += 1;
@@ -311,8 +311,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     else seen.l! += 1;
   }
 
-  function settle({ id, failed, given, self, result }: Call): void {
-    const slot = slotOf(id);
+  function completeCall({ id, failed, given, self, result }: Call): void {
+    const slot = ensureSlot(id);
     if (failed) {
       slot.threw += 1;
       return;
@@ -321,7 +321,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     for (let i = 0; i < given.length; i++) {
       const shape = given[i]!;
       const into = (slot.given[i] ??= { n: 0 });
-      if (typeof shape === 'string') again(into, shape);
+      if (typeof shape === 'string') countRepeat(into, shape);
       else merge(into, shape);
     }
     if (self !== null) merge(slot.self, self);
@@ -332,7 +332,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
    * Completes the calls whose promise has settled. It uses `inspect`, because attaching a handler would hide an unhandled
    * rejection.
    */
-  function review(last: boolean): void {
+  function checkPending(last: boolean): void {
     for (let i = pending.length - 1; i >= 0; i--) {
       const { call, promise } = pending[i]!;
       const text = inspect(promise, {
@@ -349,22 +349,22 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
         call.failed = true; // the outcome is unknown, so do not count the call
       } else if (text.includes('<rejected>')) call.failed = true;
       pending.splice(i, 1);
-      settle(call);
+      completeCall(call);
     }
   }
 
   /** Schedules a flush shortly after the current calls. */
-  function soon(): void {
+  function scheduleFlush(): void {
     if (waiting) return;
     waiting = true;
-    const rest = (): void => {
+    const onTimer = (): void => {
       waiting = false;
       guarded(() => {
-        if (pending.length > 0) review(false);
+        if (pending.length > 0) checkPending(false);
         flush();
       }, undefined);
     };
-    const timer: unknown = later(rest, REST_MS);
+    const timer: unknown = nativeSetTimeout(onTimer, FLUSH_DELAY_MS);
     // In a browser-like environment the timer is a number, and does not keep the process alive.
     if (typeof timer === 'object' && timer !== null) (timer as NodeJS.Timeout).unref();
   }
@@ -386,18 +386,18 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     unseen,
     /** Registers a class of the package. Called from a static block in the class body. */
     owns(constructor: object, id: number): void {
-      if (!owned.has(constructor)) owned.set(constructor, `own#c${id}`);
+      if (!ownLabels.has(constructor)) ownLabels.set(constructor, `own#c${id}`);
     },
     enter(id: number, values: ArrayLike<unknown>, self: unknown, target: object | undefined): Call | null {
       return guarded(() => {
         // Register a constructor function on its first `new` call. A subclass passed as `new.target` is not registered here.
-        if (target !== undefined && !owned.has(target) && !isClass(target)) owned.set(target, `own#f${id}`);
-        const slot = slotOf(id);
+        if (target !== undefined && !ownLabels.has(target) && !isClass(target)) ownLabels.set(target, `own#f${id}`);
+        const slot = ensureSlot(id);
         const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;
-        const given: (Seen | string)[] = [];
+        const given: (MutableShape | string)[] = [];
         for (let i = 0; i < values.length && i < ARGUMENTS; i++)
-          given.push((full ? null : kindOf(values[i], slot.given[i])) ?? describe(values[i], full ? 0 : DEPTH));
-        if ((++entered & 255) === 0 && pending.length > 0) review(false);
+          given.push((full ? null : repeatedKind(values[i], slot.given[i])) ?? describe(values[i], full ? 0 : DEPTH));
+        if ((++entered & 255) === 0 && pending.length > 0) checkPending(false);
         return {
           id,
           given,
@@ -424,13 +424,13 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
       if (call === null) return;
       guarded(() => {
         const { promise } = call;
-        if (promise === null || call.failed) settle(call);
+        if (promise === null || call.failed) completeCall(call);
         else {
           pending.push({ call, promise });
-          if (pending.length >= PENDING) review(false);
+          if (pending.length >= PENDING) checkPending(false);
         }
         if (now() - flushed > pause) flush();
-        else soon();
+        else scheduleFlush();
       }, undefined);
     },
   };
@@ -438,7 +438,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const file = `${directory}/${process.pid}-${now()}.json`;
   function flush(): void {
     const start = now();
-    const out: Record<string, SeenSlot> = {};
+    const out: Record<string, MutableSlot> = {};
     for (const [id, slot] of slots) out[id] = slot;
     writeFileSync(`${file}.part`, stringify(out));
     renameSync(`${file}.part`, file);
@@ -448,7 +448,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
   process.on('exit', () => {
     guarded(() => {
-      review(true);
+      checkPending(true);
       flush();
     }, undefined);
   });

@@ -5,7 +5,7 @@
  */
 import { createServer, type Socket } from 'node:net';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
-import { answer, type Question } from './answers.ts';
+import { handleRequest, type CompilerRequest } from './answers.ts';
 
 /** A request contains file names but not their text, so even a large package stays far below this. */
 const REQUEST_BYTES_MAX = 4 * 1024 * 1024;
@@ -30,7 +30,7 @@ function serve(socket: Socket): void {
 
 function reply(line: string): { readonly ok: unknown } | { readonly error: string } {
   try {
-    return { ok: answer(JSON.parse(line) as Question) };
+    return { ok: handleRequest(JSON.parse(line) as CompilerRequest) };
   } catch (error) {
     return { error: error instanceof Error ? error.message : String(error) };
   }

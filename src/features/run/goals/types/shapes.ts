@@ -55,9 +55,9 @@ export interface Slot {
   readonly result: Shape;
 }
 
-export type Answer = 'yes' | 'no' | 'unknown';
+export type Acceptance = 'yes' | 'no' | 'unknown';
 export interface Judgement {
-  readonly answer: Answer;
+  readonly answer: Acceptance;
   /** The offending value, such as `a number` or `.name undefined`. */
   readonly because: string;
 }
@@ -75,7 +75,7 @@ const worse = (a: Judgement, b: Judgement): Judgement =>
  * Keeps only the primitive values of a shape, for which a mismatch with a type is certain. Without `strictNullChecks` every type
  * admits null and undefined, so they are dropped too.
  */
-export function primitivesOf({ n, u, l, b, s, d, i, y }: Shape, strictNullChecks: boolean): Shape {
+export function primitivePart({ n, u, l, b, s, d, i, y }: Shape, strictNullChecks: boolean): Shape {
   const kinds = { ...(strictNullChecks && { u, l }), b, s, d, i, y };
   return { n, ...(Object.fromEntries(Object.entries(kinds).filter(([, seen]) => seen !== undefined)) as typeof kinds) } as Shape;
 }
@@ -95,7 +95,7 @@ export function accepts(
   if ((type.flags & (TypeFlags.Any | TypeFlags.Unknown)) !== 0) return YES;
   if (depth > DEPTH) return { answer: 'unknown', because: 'a value that is nested too deeply to check' };
   const members = type.isUnion() ? type.types : [type];
-  const holds = (flags: number): boolean => members.some((member) => (member.flags & flags) !== 0);
+  const hasFlags = (flags: number): boolean => members.some((member) => (member.flags & flags) !== 0);
   const no = (because: string): Judgement => ({ answer: 'no', because });
   const unknown = (because: string): Judgement => ({ answer: 'unknown', because });
   const constraint = members.find((member) => (member.flags & (TypeFlags.TypeParameter | TypeFlags.Conditional)) !== 0);
@@ -103,8 +103,8 @@ export function accepts(
   const anyObject = (member: classic.Type): boolean =>
     (member.flags & TypeFlags.NonPrimitive) !== 0 || member.symbol?.name === 'Object' || checker.typeToString(member) === '{}';
   let all = YES;
-  const and = (judgement: Judgement): void => void (all = worse(judgement, all));
-  const among = (ask: (member: classic.Type) => Judgement, otherwise: string): Judgement => {
+  const combine = (judgement: Judgement): void => void (all = worse(judgement, all));
+  const bestOfMembers = (ask: (member: classic.Type) => Judgement, otherwise: string): Judgement => {
     let best: Judgement | null = null;
     for (const member of members) {
       const judgement = ask(member);
@@ -119,29 +119,29 @@ export function accepts(
     return judgement.answer === 'yes' ? YES : { ...judgement, because: `${name} ${judgement.because}` };
   };
 
-  if (shape.u !== undefined && !holds(TypeFlags.Undefined | TypeFlags.Void)) and(no('undefined'));
-  if (shape.l !== undefined && !holds(TypeFlags.Null)) and(no('null'));
-  if (shape.i !== undefined && !holds(TypeFlags.BigInt)) and(no('a bigint'));
-  if (shape.y !== undefined && !holds(TypeFlags.ESSymbol)) and(no('a symbol'));
-  if (shape.b !== undefined && !holds(TypeFlags.Boolean)) {
+  if (shape.u !== undefined && !hasFlags(TypeFlags.Undefined | TypeFlags.Void)) combine(no('undefined'));
+  if (shape.l !== undefined && !hasFlags(TypeFlags.Null)) combine(no('null'));
+  if (shape.i !== undefined && !hasFlags(TypeFlags.BigInt)) combine(no('a bigint'));
+  if (shape.y !== undefined && !hasFlags(TypeFlags.ESSymbol)) combine(no('a symbol'));
+  if (shape.b !== undefined && !hasFlags(TypeFlags.Boolean)) {
     const literal = (value: 'true' | 'false'): boolean =>
       members.some((member) => (member.flags & TypeFlags.BooleanLiteral) !== 0 && checker.typeToString(member) === value);
-    if (shape.b[0] > 0 && !literal('true')) and(no('true'));
-    if (shape.b[1] > 0 && !literal('false')) and(no('false'));
+    if (shape.b[0] > 0 && !literal('true')) combine(no('true'));
+    if (shape.b[1] > 0 && !literal('false')) combine(no('false'));
   }
-  if (shape.s !== undefined && !holds(TypeFlags.String)) {
+  if (shape.s !== undefined && !hasFlags(TypeFlags.String)) {
     const literals = new Set(members.flatMap((member) => (member.isStringLiteral() ? [member.value] : [])));
     const outside = shape.s.v === null ? 'a string' : shape.s.v.find((value) => !literals.has(value));
     if (outside !== undefined)
-      and(holds(TypeFlags.StringMapping | TypeFlags.TemplateLiteral) ? unknown('a string') : no(quoted(outside)));
+      combine(hasFlags(TypeFlags.StringMapping | TypeFlags.TemplateLiteral) ? unknown('a string') : no(quoted(outside)));
   }
-  if (shape.d !== undefined && !holds(TypeFlags.Number)) {
+  if (shape.d !== undefined && !hasFlags(TypeFlags.Number)) {
     const literals = new Set(members.flatMap((member) => (member.isNumberLiteral() ? [member.value] : [])));
-    if (shape.d.v === null || shape.d.v.some((value) => value === null || !literals.has(value))) and(no('a number'));
+    if (shape.d.v === null || shape.d.v.some((value) => value === null || !literals.has(value))) combine(no('a number'));
   }
   if (shape.f !== undefined) {
-    and(
-      among((member) => {
+    combine(
+      bestOfMembers((member) => {
         if (member.symbol?.name === 'Function' || anyObject(member)) return YES;
         return member.getCallSignatures().length + member.getConstructSignatures().length > 0
           ? unknown('a function, whose signature was not seen')
@@ -151,8 +151,8 @@ export function accepts(
   }
   if (shape.a !== undefined) {
     const { e: elements, m: more } = shape.a;
-    and(
-      among((member) => {
+    combine(
+      bestOfMembers((member) => {
         if (anyObject(member)) return YES;
         if (!checker.isArrayLikeType(member)) return isStructural(ts, member) ? unknown('an array') : no('an array');
         if (elements.n === 0) return YES;
@@ -166,8 +166,8 @@ export function accepts(
   }
   if (shape.o !== undefined) {
     const seen = shape.o;
-    and(
-      among((member) => {
+    combine(
+      bestOfMembers((member) => {
         if (anyObject(member)) return YES;
         if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) return no('an object');
         if (checker.isArrayLikeType(member) || member.getCallSignatures().length > 0) return no('an object');
@@ -193,8 +193,8 @@ export function accepts(
   for (const [chain, seen] of Object.entries(shape.c ?? {})) {
     const labels = chain.split(' < ');
     const name = `an instance of ${labels[0]!.replace(/^.*#/, '') || 'a class without a name'}`;
-    and(
-      among((member) => {
+    combine(
+      bestOfMembers((member) => {
         if (anyObject(member)) return YES;
         if ((member.flags & (TypeFlags.Object | TypeFlags.Intersection)) === 0) return no(name);
         const at = labels.findIndex((label) => same(label, member));
@@ -207,7 +207,7 @@ export function accepts(
       }, name),
     );
   }
-  if (shape.x !== undefined) and(unknown('a value that could not be inspected'));
+  if (shape.x !== undefined) combine(unknown('a value that could not be inspected'));
   return all;
 }
 
@@ -228,7 +228,7 @@ export type ClassName = (label: string) => string | null;
 /** A larger union would only list what the tests happened to pass. */
 const MEMBERS_MAX = 2;
 
-export function written(shape: Shape, nameOf: ClassName, depth = 0): string | null {
+export function shapeToType(shape: Shape, resolveClassName: ClassName, depth = 0): string | null {
   if (shape.x !== undefined || shape.f !== undefined || shape.o !== undefined || shape.n === 0) return null;
   const members: string[] = [];
   if (shape.s !== undefined) members.push('string');
@@ -237,12 +237,12 @@ export function written(shape: Shape, nameOf: ClassName, depth = 0): string | nu
   if (shape.i !== undefined) members.push('bigint');
   if (shape.y !== undefined) members.push('symbol');
   if (shape.a !== undefined) {
-    const of = depth < 1 ? written(shape.a.e, nameOf, depth + 1) : null;
+    const of = depth < 1 ? shapeToType(shape.a.e, resolveClassName, depth + 1) : null;
     if (of === null) return null;
     members.push(of.includes(' ') ? `(${of})[]` : `${of}[]`);
   }
   if (shape.c !== undefined) {
-    const names = classes(shape.c, nameOf, depth);
+    const names = commonClassName(shape.c, resolveClassName, depth);
     if (names === null) return null;
     members.push(names);
   }
@@ -254,22 +254,22 @@ export function written(shape: Shape, nameOf: ClassName, depth = 0): string | nu
 }
 
 /** Returns the name of the nearest common base class, if it can be referenced here. */
-function classes(chains: NonNullable<Shape['c']>, nameOf: ClassName, depth: number): string | null {
+function commonClassName(chains: NonNullable<Shape['c']>, resolveClassName: ClassName, depth: number): string | null {
   const lists = Object.keys(chains).map((chain) => chain.split(' < '));
   const common = lists[0]!.find((label) => !label.startsWith('other#') && lists.every((list) => list.includes(label)));
   if (common === undefined) return null;
-  const name = nameOf(common);
+  const name = resolveClassName(common);
   if (name === null || (name !== 'Map' && name !== 'Set')) return name;
   if (depth > 0 || lists.length > 1) return null;
   const { p: seen } = Object.values(chains)[0]!;
-  const value = written(seen['value'] ?? { n: 0 }, nameOf, depth + 1);
-  const key = name === 'Map' ? written(seen['key'] ?? { n: 0 }, nameOf, depth + 1) : '';
+  const value = shapeToType(seen['value'] ?? { n: 0 }, resolveClassName, depth + 1);
+  const key = name === 'Map' ? shapeToType(seen['key'] ?? { n: 0 }, resolveClassName, depth + 1) : '';
   if (value === null || key === null) return null;
   return name === 'Map' ? `Map<${key}, ${value}>` : `Set<${value}>`;
 }
 
 /** Merges several shapes into one. */
-export function union(shapes: readonly Shape[]): Shape {
+export function mergeShapes(shapes: readonly Shape[]): Shape {
   const out: Record<string, unknown> & { n: number } = { n: 0 };
   const sum = (a: unknown, b: number): number => ((a as number | undefined) ?? 0) + b;
   for (const shape of shapes) {
@@ -294,7 +294,7 @@ export function union(shapes: readonly Shape[]): Shape {
       const into = out['a'] as NonNullable<Shape['a']> | undefined;
       out['a'] = {
         n: sum(into?.n, shape.a.n),
-        e: into === undefined ? shape.a.e : union([into.e, shape.a.e]),
+        e: into === undefined ? shape.a.e : mergeShapes([into.e, shape.a.e]),
         m: sum(into?.m, shape.a.m),
       };
     }
@@ -310,6 +310,6 @@ export function union(shapes: readonly Shape[]): Shape {
 function joinedMembers(a: (Members & { n: number }) | undefined, b: Members & { n: number }): Members & { n: number } {
   if (a === undefined) return b;
   const p: Record<string, Shape> = { ...a.p };
-  for (const [name, shape] of Object.entries(b.p)) p[name] = p[name] === undefined ? shape : union([p[name], shape]);
+  for (const [name, shape] of Object.entries(b.p)) p[name] = p[name] === undefined ? shape : mergeShapes([p[name], shape]);
   return { n: a.n + b.n, p, m: (a.m ?? 0) + (b.m ?? 0) };
 }

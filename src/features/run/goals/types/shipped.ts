@@ -7,9 +7,9 @@ import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
 import { ownerName, type FunctionNode } from './functions.ts';
 import { relativeImport } from './imports.ts';
-import { entriesOf, type Manifest } from './packages.ts';
+import { typedEntryPoints, type Manifest } from './packages.ts';
 
-export interface ShippedParameter {
+export interface DeclaredParameter {
   /** Returns null if `type` is equivalent to the declared type. Otherwise returns the declared type as text. */
   unlike(type: classic.Type): string | null;
   readonly text: string;
@@ -17,8 +17,8 @@ export interface ShippedParameter {
   written(path: string): { readonly type: string; readonly optional: boolean } | null;
 }
 
-export interface Shipped {
-  parameter(node: FunctionNode, index: number): ShippedParameter | null;
+export interface DeclaredTypes {
+  parameter(node: FunctionNode, index: number): DeclaredParameter | null;
   /**
    * Looks for a declared function with the same name whose parameter differs from `type`, and returns that parameter's type, or
    * null. A nested function cannot always be traced to its export, so a name match is reason enough to leave the annotation to a
@@ -27,38 +27,38 @@ export interface Shipped {
   namesake(node: FunctionNode, index: number, type: classic.Type): string | null;
 }
 
-export function shippedTypes(compiler: Compiler, directory: string): Shipped {
+export function readDeclaredTypes(compiler: Compiler, directory: string): DeclaredTypes {
   const { ts, program } = compiler;
   const checker = program.getTypeChecker();
   const bySymbol = new Map<classic.Node, readonly classic.Signature[]>();
   let typesFile = '';
 
-  const functionOf = (symbol: classic.Symbol | undefined): classic.Node | undefined => {
+  const resolveFunction = (symbol: classic.Symbol | undefined): classic.Node | undefined => {
     const target =
       symbol !== undefined && (symbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(symbol) : symbol;
     for (const declaration of target?.declarations ?? []) {
       if (ts.isFunctionLike(declaration) || ts.isClassLike(declaration)) return declaration;
       if (ts.isVariableDeclaration(declaration) && declaration.initializer !== undefined)
-        return ofExpression(declaration.initializer);
-      if (ts.isBinaryExpression(declaration)) return ofExpression(declaration.right);
+        return resolveExpression(declaration.initializer);
+      if (ts.isBinaryExpression(declaration)) return resolveExpression(declaration.right);
       if (ts.isPropertyAccessExpression(declaration) && ts.isBinaryExpression(declaration.parent))
-        return ofExpression(declaration.parent.right);
-      if (ts.isPropertyAssignment(declaration)) return ofExpression(declaration.initializer);
+        return resolveExpression(declaration.parent.right);
+      if (ts.isPropertyAssignment(declaration)) return resolveExpression(declaration.initializer);
       if (ts.isShorthandPropertyAssignment(declaration))
-        return functionOf(checker.getShorthandAssignmentValueSymbol(declaration));
+        return resolveFunction(checker.getShorthandAssignmentValueSymbol(declaration));
     }
     return undefined;
   };
-  const ofExpression = (expression: classic.Expression): classic.Node | undefined => {
+  const resolveExpression = (expression: classic.Expression): classic.Node | undefined => {
     if (ts.isFunctionExpression(expression) || ts.isArrowFunction(expression) || ts.isClassExpression(expression))
       return expression;
     if (ts.isIdentifier(expression) || ts.isPropertyAccessExpression(expression))
-      return functionOf(checker.getSymbolAtLocation(expression));
-    if (ts.isBinaryExpression(expression)) return ofExpression(expression.right);
+      return resolveFunction(checker.getSymbolAtLocation(expression));
+    if (ts.isBinaryExpression(expression)) return resolveExpression(expression.right);
     return undefined;
   };
   const pair = (implementation: classic.Symbol | undefined, declared: classic.Type): void => {
-    const node = functionOf(implementation);
+    const node = resolveFunction(implementation);
     if (node === undefined || bySymbol.has(node)) return;
     const calls = [...declared.getCallSignatures(), ...declared.getConstructSignatures()];
     if (calls.length === 0) return;
@@ -72,13 +72,13 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
     for (const signature of calls) {
       const instance = signature.getReturnType();
       for (const member of owner?.members?.values() ?? []) {
-        const promised = instance.getProperty(member.name);
-        if (promised !== undefined) pair(member, checker.getTypeOfSymbol(promised));
+        const declaredSymbol = instance.getProperty(member.name);
+        if (declaredSymbol !== undefined) pair(member, checker.getTypeOfSymbol(declaredSymbol));
       }
     }
   };
 
-  const manifest = parsed(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`));
+  const manifest = parseManifest(compiler.text(directory === '' ? 'package.json' : `${directory}/package.json`));
   const byName = new Map<string, classic.SignatureDeclaration[]>();
   const collect = (declaration: classic.SourceFile): void => {
     const visit = (node: classic.Node): void => {
@@ -98,9 +98,9 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
     };
     visit(declaration);
   };
-  for (const { code, types } of entriesOf(manifest, directory, (path) => compiler.text(path) !== '')) {
-    const implementation = program.getSourceFile(compiler.virtual(code));
-    const declaration = program.getSourceFile(compiler.virtual(types));
+  for (const { code, types } of typedEntryPoints(manifest, directory, (path) => compiler.text(path) !== '')) {
+    const implementation = program.getSourceFile(compiler.virtualPath(code));
+    const declaration = program.getSourceFile(compiler.virtualPath(types));
     const inner = implementation === undefined ? undefined : checker.getSymbolAtLocation(implementation);
     const outer = declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
     if (inner === undefined || outer === undefined) continue;
@@ -110,16 +110,16 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
     if (whole !== undefined)
       pair(value, checker.getTypeOfSymbol((whole.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(whole) : whole));
     collect(declaration!);
-    const theirs = new Map(checker.getExportsOfModule(outer).map((symbol) => [symbol.name, symbol]));
+    const declaredExports = new Map(checker.getExportsOfModule(outer).map((symbol) => [symbol.name, symbol]));
     for (const symbol of checker.getExportsOfModule(inner)) {
-      const promised = theirs.get(symbol.name);
-      if (promised === undefined) continue;
-      const resolved = (promised.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(promised) : promised;
+      const declaredSymbol = declaredExports.get(symbol.name);
+      if (declaredSymbol === undefined) continue;
+      const resolved = (declaredSymbol.flags & ts.SymbolFlags.Alias) !== 0 ? checker.getAliasedSymbol(declaredSymbol) : declaredSymbol;
       pair(symbol, checker.getTypeOfSymbol(resolved));
     }
   }
 
-  const nameOf = (type: classic.Type, path: string): string | null => {
+  const importableName = (type: classic.Type, path: string): string | null => {
     const plain =
       ts.TypeFlags.String |
       ts.TypeFlags.Number |
@@ -133,12 +133,12 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
     if (symbol === undefined || (type.aliasTypeArguments ?? checker.getTypeArguments(type as classic.TypeReference)).length > 0)
       return null;
     const home = symbol.declarations?.[0]?.getSourceFile().fileName;
-    if (home !== compiler.virtual(typesFile) || program.getSourceFile(home) === undefined) return null;
+    if (home !== compiler.virtualPath(typesFile) || program.getSourceFile(home) === undefined) return null;
     const module = checker.getSymbolAtLocation(program.getSourceFile(home)!);
     if (module === undefined || !checker.getExportsOfModule(module).includes(symbol)) return null;
     return `import('${relativeImport(path, typesFile.replace(/\.d\.([cm]?)ts$/, '.$1js'))}').${symbol.name}`;
   };
-  const leastOf = (signature: classic.Signature): number =>
+  const requiredParameterCount = (signature: classic.Signature): number =>
     (signature.declaration?.parameters ?? []).filter(
       (one) =>
         ts.isParameter(one) &&
@@ -158,7 +158,7 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
       .every((part) => types.some((declared) => checker.isTypeAssignableTo(part, declared)));
     return !inside || !covered;
   };
-  const worded = (types: readonly classic.Type[]): string =>
+  const formatUnion = (types: readonly classic.Type[]): string =>
     [...new Set(types.map((type) => checker.typeToString(type)))].join(' | ');
 
   return {
@@ -169,7 +169,7 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
         return parameter === undefined ? [] : [checker.getTypeAtLocation(parameter)];
       });
       const general = types.some((one) => (one.flags & ts.TypeFlags.TypeParameter) !== 0);
-      return types.length > 0 && !general && differs(types, type) ? worded(types) : null;
+      return types.length > 0 && !general && differs(types, type) ? formatUnion(types) : null;
     },
     parameter(node, index) {
       const signatures = bySymbol.get(ts.isConstructorDeclaration(node) ? node.parent : node);
@@ -179,18 +179,18 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
         return symbol === undefined ? [] : [checker.getTypeOfSymbol(symbol)];
       });
       if (types.length === 0) return null;
-      const text = worded(types);
+      const text = formatUnion(types);
       return {
         text,
         written(path) {
           const words = new Set<string>();
           for (const type of types.flatMap((one) => (one.isUnion() && one.aliasSymbol === undefined ? one.types : [one]))) {
             if ((type.flags & ts.TypeFlags.Undefined) !== 0) continue;
-            const word = nameOf(type, path);
+            const word = importableName(type, path);
             if (word === null) return null;
             words.add(word);
           }
-          const least = Math.min(...signatures.map((signature) => leastOf(signature)));
+          const least = Math.min(...signatures.map((signature) => requiredParameterCount(signature)));
           return words.size === 0 || words.size > 3 ? null : { type: [...words].join(' | '), optional: index >= least };
         },
         unlike(type) {
@@ -201,7 +201,7 @@ export function shippedTypes(compiler: Compiler, directory: string): Shipped {
   };
 }
 
-function parsed(text: string): Manifest {
+function parseManifest(text: string): Manifest {
   try {
     return JSON.parse(text) as Manifest;
   } catch {

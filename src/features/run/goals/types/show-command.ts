@@ -2,7 +2,7 @@
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { Mode } from './compiler.ts';
 
-export interface Counted {
+export interface CountedErrors {
   readonly mode: Mode;
   /** The package's directory. It and the files are relative to the repository root. */
   readonly directory: string;
@@ -19,13 +19,13 @@ const BUNDLED_TSC = 'npx -p typescript@5.9.3 tsc';
 const STRICT =
   '--noEmit --allowJs --checkJs --strict --skipLibCheck --esModuleInterop --resolveJsonModule --target es2023 --module nodenext';
 
-export function showCommand({ mode, directory, files, failing, compiler, config }: Counted): string {
+export function showCommand({ mode, directory, files, failing, compiler, config }: CountedErrors): string {
   const inside = (path: string): string => (directory === '' ? path : path.slice(directory.length + 1));
-  const here = directory === '' ? '' : `cd ${shellWord(directory)} && `;
-  if (mode !== 'own') return `${here}${BUNDLED_TSC} ${STRICT} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
+  const cdPrefix = directory === '' ? '' : `cd ${shellWord(directory)} && `;
+  if (mode !== 'own') return `${cdPrefix}${BUNDLED_TSC} ${STRICT} ${files.map((path) => shellWord(inside(path))).join(' ')}`;
   const tsc = compiler.endsWith('of the repository') ? 'npx tsc' : BUNDLED_TSC;
   // Filter the output by path, because the configuration usually includes tests, whose errors are not counted.
   const paths = failing.map((path) => inside(path).replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'));
   const project = config === 'jsconfig.json' ? ' -p jsconfig.json' : '';
-  return `${here}${tsc}${project} --noEmit | grep -E ${shellWord(`^(${paths.join('|')})\\(`)}`;
+  return `${cdPrefix}${tsc}${project} --noEmit | grep -E ${shellWord(`^(${paths.join('|')})\\(`)}`;
 }

@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
-import { answer, type JudgeVerdict } from './answers.ts';
-import { ask } from './client.ts';
+import { handleRequest, type JudgeVerdict } from './answers.ts';
+import { queryCompiler } from './client.ts';
 import { Compiler, type PackageScope } from './compiler.ts';
-import { record } from './record.ts';
+import { recordTestValues } from './record.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'skein-truth-'));
 afterAll(() => rmSync(top, { recursive: true, force: true }));
@@ -86,7 +86,7 @@ const scope: PackageScope = { workspace: base, package: '', mode: 'strict', file
 const recording = join(top, 'recording.json');
 let count = 0;
 
-const recorded = record({ workspace: base, package: '', files: ['lib.js'], commands: ['node test.js'], deadlineMs: 20_000 }).then(
+const recorded = recordTestValues({ workspace: base, package: '', files: ['lib.js'], commands: ['node test.js'], deadlineMs: 20_000 }).then(
   (seen) => {
     writeFileSync(recording, JSON.stringify(seen));
     return seen;
@@ -99,7 +99,7 @@ async function judged(before: string, after: string): Promise<JudgeVerdict> {
     `candidate-${count++}`,
     CODE.replace(before, () => after),
   );
-  return answer({ op: 'judge', scope: { ...scope, workspace }, base, recording });
+  return handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording });
 }
 
 const typed = (name: string, tags: string): [string, string] => [`function ${name} (`, `/** ${tags} */\nfunction ${name} (`];
@@ -175,7 +175,7 @@ describe('a type that stands there already', () => {
     const workspace = checkout(`own-${strictNullChecks}`, CODE.replace(before, after));
     const compilerOptions = { allowJs: true, checkJs: true, noEmit: true, types: [], strictNullChecks };
     writeFileSync(join(workspace, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-    const { found } = answer({ op: 'untrue', scope: { ...scope, workspace, mode: 'own' }, recording });
+    const { found } = handleRequest({ op: 'untrue', scope: { ...scope, workspace, mode: 'own' }, recording });
     expect(found.map((one) => one.says)).toEqual(says);
   });
 });
@@ -188,8 +188,8 @@ describe('the warm compiler', () => {
       'text.size',
     );
     const workspace = checkout('warm', changed);
-    answer({ op: 'diagnose', scope, coverage: false });
-    const warm = answer({ op: 'diagnose', scope: { ...scope, workspace }, coverage: false });
+    handleRequest({ op: 'diagnose', scope, coverage: false });
+    const warm = handleRequest({ op: 'diagnose', scope: { ...scope, workspace }, coverage: false });
     expect(warm).toEqual({ ...new Compiler({ ...scope, workspace }).diagnose(), coverage: null });
     expect(warm.items.map(({ key }) => key)).toContain('lib.js TS2339 size in size #1');
   });
@@ -204,23 +204,23 @@ describe('the service', () => {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const question = { op: 'diagnose', scope, coverage: true } as const;
-    const alone = answer(question);
+    const alone = handleRequest(question);
     try {
       await once(service.stdout, 'data'); // its first word is that it listens
-      expect(await ask(question, socket)).toEqual(alone);
-      expect(await ask({ ...question, op: 'nonsense' } as never, socket)).toBeUndefined();
+      expect(await queryCompiler(question, socket)).toEqual(alone);
+      expect(await queryCompiler({ ...question, op: 'nonsense' } as never, socket)).toBeUndefined();
     } finally {
       service.kill('SIGKILL');
     }
     await once(service, 'exit');
-    expect(await ask(question, socket)).toEqual(alone);
+    expect(await queryCompiler(question, socket)).toEqual(alone);
   });
 });
 
 describe('an agent', () => {
   it('gives every function a type whose values it saw, and leaves the others alone', async () => {
     await recorded;
-    const { text, closed } = answer({
+    const { text, closed } = handleRequest({
       op: 'annotate',
       scope,
       agent: 'recorder',
@@ -238,6 +238,6 @@ describe('an agent', () => {
     expect(text).toContain(' * @param {string | number} name\n');
     expect(text).toContain(' * @param {Box} box\n');
     const workspace = checkout('adopted', text);
-    expect(answer({ op: 'judge', scope: { ...scope, workspace }, base, recording })).toMatchObject({ closed, refused: [] });
+    expect(handleRequest({ op: 'judge', scope: { ...scope, workspace }, base, recording })).toMatchObject({ closed, refused: [] });
   });
 });

@@ -5,16 +5,16 @@
  */
 import type classic from 'typescript-classic';
 import type { Compiler } from './compiler.ts';
-import { classesOf, codeHash, functionsOf, ownerName, parametersOf, type FunctionNode } from './functions.ts';
+import { listClasses, codeHash, listFunctions, ownerName, valueParameters, type FunctionNode } from './functions.ts';
 import type { FileRecording } from './record.ts';
-import { accepts, union, type SameClass, type Shape, type Slot } from './shapes.ts';
-import { shippedTypes, type Shipped } from './shipped.ts';
+import { accepts, mergeShapes, type SameClass, type Shape, type Slot } from './shapes.ts';
+import { readDeclaredTypes, type DeclaredTypes } from './shipped.ts';
 
 type TypeScript = typeof classic;
 
 export type Rule = 'untrue' | 'any' | 'only-nullish' | 'unlike-dts' | 'needless' | 'no-evidence' | 'noise';
 
-export interface Refusal {
+export interface TypeViolation {
   readonly rule: Rule;
   /** For example `lib/x.js:12: data is null, the tests pass a string`. */
   readonly detail: string;
@@ -23,7 +23,7 @@ export interface Refusal {
 }
 
 /** A type annotation in a file. `place` is the index of its function in the file. */
-export interface NewType {
+export interface TypeAnnotation {
   readonly place: number;
   /** The parameter's index, or -1 for the result, -2 for `this` and -3 for a variable or member. */
   readonly index: number;
@@ -33,22 +33,22 @@ export interface NewType {
   readonly declaration: classic.Node;
 }
 
-export interface TypesOfFile {
+export interface FileAnnotations {
   readonly source: classic.SourceFile;
   readonly functions: readonly FunctionNode[];
-  readonly declared: readonly NewType[];
+  readonly declared: readonly TypeAnnotation[];
   /** Casts and non-null assertions, which no rule can verify. */
   readonly loose: readonly { readonly text: string; readonly line: number }[];
 }
 
 /** Collects all explicit type annotations in a file, each with the declaration that it applies to. */
-export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile {
-  const functions = functionsOf(ts, source);
-  const declared: NewType[] = [];
+export function collectAnnotations(ts: TypeScript, source: classic.SourceFile): FileAnnotations {
+  const functions = listFunctions(ts, source);
+  const declared: TypeAnnotation[] = [];
   const loose: { text: string; line: number }[] = [];
-  const lineOf = (node: classic.Node): number => source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1;
+  const lineNumber = (node: classic.Node): number => source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1;
   functions.forEach((node, place) => {
-    parametersOf(ts, node).forEach((parameter, index) => {
+    valueParameters(ts, node).forEach((parameter, index) => {
       const type = parameter.type ?? ts.getJSDocType(parameter);
       if (type !== undefined)
         declared.push({
@@ -56,15 +56,15 @@ export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile
           index,
           name: parameter.name.getText(source),
           node: type,
-          line: lineOf(type),
+          line: lineNumber(type),
           declaration: parameter,
         });
     });
     const result = node.type ?? ts.getJSDocReturnType(node);
     if (result !== undefined)
-      declared.push({ place, index: -1, name: 'the result', node: result, line: lineOf(result), declaration: node });
+      declared.push({ place, index: -1, name: 'the result', node: result, line: lineNumber(result), declaration: node });
     const self = ts.getJSDocThisTag(node)?.typeExpression?.type;
-    if (self !== undefined) declared.push({ place, index: -2, name: 'this', node: self, line: lineOf(self), declaration: node });
+    if (self !== undefined) declared.push({ place, index: -2, name: 'this', node: self, line: lineNumber(self), declaration: node });
   });
   let inside = -1;
   const visit = (node: classic.Node): void => {
@@ -79,7 +79,7 @@ export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile
           index: -3,
           name: node.name.getText(source),
           node: type,
-          line: lineOf(type),
+          line: lineNumber(type),
           declaration: node,
         });
     } else if (ts.isBinaryExpression(node) && ts.isExpressionStatement(node.parent)) {
@@ -90,14 +90,14 @@ export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile
           index: -3,
           name: node.left.getText(source),
           node: type,
-          line: lineOf(type),
+          line: lineNumber(type),
           declaration: node.left,
         });
     } else if (ts.isParenthesizedExpression(node)) {
       const type = ts.getJSDocTypeTag(node)?.typeExpression.type;
-      if (type !== undefined) loose.push({ text: type.getText(source), line: lineOf(type) });
+      if (type !== undefined) loose.push({ text: type.getText(source), line: lineNumber(type) });
     } else if (ts.isAsExpression(node) || ts.isTypeAssertionExpression(node) || ts.isNonNullExpression(node)) {
-      loose.push({ text: node.getText(source), line: lineOf(node) });
+      loose.push({ text: node.getText(source), line: lineNumber(node) });
     }
     ts.forEachChild(node, visit);
     inside = outer;
@@ -106,35 +106,35 @@ export function typesOf(ts: TypeScript, source: classic.SourceFile): TypesOfFile
   return { source, functions, declared, loose };
 }
 
-const keyOf = ({ place, index, name, node }: NewType, source: classic.SourceFile): string =>
+const annotationKey = ({ place, index, name, node }: TypeAnnotation, source: classic.SourceFile): string =>
   `${place} ${index} ${name} ${node.getText(source)}`;
 
 /**
  * Returns the annotations that were added to a file and the violations among them. `before` is the file's text in the base
  * commit.
  */
-export function refusals(
+export function validateNewTypes(
   compiler: Compiler,
   path: string,
   before: string,
   recording: FileRecording | null,
   packageDirectory: string,
-): { readonly added: readonly NewType[]; readonly refused: readonly Refusal[] } {
+): { readonly added: readonly TypeAnnotation[]; readonly refused: readonly TypeViolation[] } {
   const { ts } = compiler;
   const source = compiler.source(path);
   if (source === undefined) return { added: [], refused: [] };
-  const old = typesOf(ts, ts.createSourceFile(path, before, ts.ScriptTarget.Latest, true));
-  const now = typesOf(ts, source);
+  const old = collectAnnotations(ts, ts.createSourceFile(path, before, ts.ScriptTarget.Latest, true));
+  const now = collectAnnotations(ts, source);
   const had = new Map<string, number>();
   const sameCode = codeHash(ts, path, before) === codeHash(ts, path, source.text);
-  for (const type of old.declared) had.set(keyOf(type, old.source), (had.get(keyOf(type, old.source)) ?? 0) + 1);
+  for (const type of old.declared) had.set(annotationKey(type, old.source), (had.get(annotationKey(type, old.source)) ?? 0) + 1);
   const added = now.declared.filter((type) => {
-    const key = keyOf(type, source);
+    const key = annotationKey(type, source);
     const left = had.get(key) ?? 0;
     had.set(key, left - 1);
     return left <= 0;
   });
-  const refused: Refusal[] = [];
+  const refused: TypeViolation[] = [];
   const knownLoose = new Set(old.loose.map(({ text }) => text));
   for (const { text, line } of now.loose)
     if (!knownLoose.has(text))
@@ -146,31 +146,31 @@ export function refusals(
 
   const evidence = recording !== null && recording.code === codeHash(ts, path, source.text) ? recording : null;
   const same = classMatcher(compiler);
-  const shipped = shippedTypes(compiler, packageDirectory);
+  const shipped = readDeclaredTypes(compiler, packageDirectory);
   for (const type of added) {
     const at = `${path}:${type.line}:`;
-    const reason = judgeOne(compiler, type, now, evidence, same, shipped, sameCode);
+    const reason = validateAnnotation(compiler, type, now, evidence, same, shipped, sameCode);
     if (reason !== null) refused.push({ rule: reason.rule, detail: `${at} ${reason.detail}`, place: type.place });
   }
   return { added, refused };
 }
 
-function judgeOne(
+function validateAnnotation(
   compiler: Compiler,
-  type: NewType,
-  now: TypesOfFile,
+  type: TypeAnnotation,
+  now: FileAnnotations,
   evidence: FileRecording | null,
   same: SameClass,
-  shipped: Shipped,
+  shipped: DeclaredTypes,
   sameCode: boolean,
 ): { rule: Rule; detail: string } | null {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
   const { name } = type;
   const text = type.node.getText(now.source);
-  const empty = emptyWord(ts, type.node);
+  const empty = findVagueType(ts, type.node);
   if (empty !== null) return { rule: 'any', detail: `${name} is ${text}: ${empty} is too general` };
-  const noisy = unwieldy(ts, type.node);
+  const noisy = findReadabilityProblem(ts, type.node);
   if (noisy !== null) return { rule: 'noise', detail: `${name}: ${noisy}` };
   const written = checker.getTypeFromTypeNode(type.node);
   if ((written.flags & (ts.TypeFlags.Any | ts.TypeFlags.Unknown)) !== 0)
@@ -179,9 +179,9 @@ function judgeOne(
   if (type.index !== -1 && (written.isUnion() ? written.types : [written]).every((member) => (member.flags & nullish) !== 0))
     return { rule: 'only-nullish', detail: `${name} is only ${text}` };
 
-  if (type.index === -3) return variable(compiler, type, written);
+  if (type.index === -3) return validateVariable(compiler, type, written);
   const node = now.functions[type.place]!;
-  const parameter = type.index >= 0 ? parametersOf(ts, node)[type.index]! : null;
+  const parameter = type.index >= 0 ? valueParameters(ts, node)[type.index]! : null;
   const declared = parameter === null ? written : checker.getTypeAtLocation(parameter);
 
   if (parameter !== null) {
@@ -211,18 +211,18 @@ function judgeOne(
     const seen = parameterShape(ts, node, type.index, slot);
     if (seen.n === (seen.u ?? 0) && published === null)
       return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never pass it` };
-    const holds = accepts(ts, checker, declared, seen, same);
-    if (holds.answer === 'no')
-      return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${holds.because}` };
-    if (holds.answer === 'unknown' && published === null)
+    const acceptance = accepts(ts, checker, declared, seen, same);
+    if (acceptance.answer === 'no')
+      return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, the tests pass ${acceptance.because}` };
+    if (acceptance.answer === 'unknown' && published === null)
       return {
         rule: 'untrue',
-        detail: `${name} is ${checker.typeToString(declared)}: cannot be verified, the tests pass ${holds.because}`,
+        detail: `${name} is ${checker.typeToString(declared)}: cannot be verified, the tests pass ${acceptance.because}`,
       };
-    const wide = published === null ? neverSeen(ts, declared, seen) : null;
+    const wide = published === null ? findUntestedKind(ts, declared, seen) : null;
     if (wide !== null)
       return { rule: 'no-evidence', detail: `${name} is ${checker.typeToString(declared)}, the tests never pass ${wide}` };
-    const narrow = published === null ? doubted(compiler, node, parameter, declared, seen) : null;
+    const narrow = published === null ? findContradictingCheck(compiler, node, parameter, declared, seen) : null;
     if (narrow !== null)
       return { rule: 'untrue', detail: `${name} is ${checker.typeToString(declared)}, but the code checks ${narrow}` };
     return null;
@@ -241,7 +241,7 @@ function judgeOne(
 }
 
 /** Validates a variable's type. It is accepted if the compiler knows the type of every value assigned to the variable. */
-function variable(compiler: Compiler, type: NewType, written: classic.Type): { rule: Rule; detail: string } | null {
+function validateVariable(compiler: Compiler, type: TypeAnnotation, written: classic.Type): { rule: Rule; detail: string } | null {
   const { ts } = compiler;
   const checker = compiler.program.getTypeChecker();
   const name =
@@ -274,7 +274,7 @@ function isCaptured(
   declaration: classic.VariableDeclaration,
   symbol: classic.Symbol,
 ): boolean {
-  const home = ts.findAncestor(declaration, (node) => ts.isFunctionLike(node) || ts.isSourceFile(node));
+  const declaringScope = ts.findAncestor(declaration, (node) => ts.isFunctionLike(node) || ts.isSourceFile(node));
   let captured = false;
   const visit = (node: classic.Node): void => {
     if (
@@ -283,14 +283,14 @@ function isCaptured(
       node !== declaration.name &&
       checker.getSymbolAtLocation(node) === symbol
     )
-      captured ||= ts.findAncestor(node, (up) => ts.isFunctionLike(up) || ts.isSourceFile(up)) !== home;
+      captured ||= ts.findAncestor(node, (up) => ts.isFunctionLike(up) || ts.isSourceFile(up)) !== declaringScope;
     if (!captured) ts.forEachChild(node, visit);
   };
   visit(declaration.getSourceFile());
   return captured;
 }
 
-const GROWERS = new Set(['push', 'unshift', 'splice', 'fill', 'add', 'set', 'concat']);
+const INSERTING_METHODS = new Set(['push', 'unshift', 'splice', 'fill', 'add', 'set', 'concat']);
 
 /**
  * Describes the first place that stores a value of unknown type in `symbol`, or passes the container to untyped code. Returns
@@ -314,7 +314,7 @@ function unknownWrite(
     );
   };
   const container = checker.isArrayLikeType(written) || ['Map', 'Set', 'WeakMap', 'WeakSet'].includes(written.symbol?.name ?? '');
-  const say = (node: classic.Node): string => {
+  const describeWrite = (node: classic.Node): string => {
     const source = node.getSourceFile();
     return `line ${source.getLineAndCharacterOfPosition(node.getStart(source)).line + 1} assigns ${node.getText(source).slice(0, 60)}, whose type is not known`;
   };
@@ -341,18 +341,18 @@ function unknownWrite(
             anyWithin(checker.getTypeAtLocation(up.right)) &&
             !(ts.isArrayLiteralExpression(up.right) && up.right.elements.length === 0)
           )
-            problem = say(up.right);
+            problem = describeWrite(up.right);
         } else if (ts.isVariableDeclaration(up) && up.name === whole) {
           if (
             up.initializer !== undefined &&
             anyWithin(checker.getTypeAtLocation(up.initializer)) &&
             !(ts.isArrayLiteralExpression(up.initializer) && up.initializer.elements.length === 0)
           )
-            problem = say(up.initializer);
+            problem = describeWrite(up.initializer);
         } else if (container && ts.isPropertyAccessExpression(up) && up.expression === whole && ts.isCallExpression(up.parent)) {
-          if (GROWERS.has(up.name.text))
+          if (INSERTING_METHODS.has(up.name.text))
             for (const argument of up.parent.arguments)
-              if (anyWithin(checker.getTypeAtLocation(argument))) problem ??= say(argument);
+              if (anyWithin(checker.getTypeAtLocation(argument))) problem ??= describeWrite(argument);
         } else if (
           container &&
           ts.isElementAccessExpression(up) &&
@@ -360,10 +360,10 @@ function unknownWrite(
           ts.isBinaryExpression(up.parent) &&
           up.parent.left === up
         ) {
-          if (anyWithin(checker.getTypeAtLocation(up.parent.right))) problem = say(up.parent.right);
+          if (anyWithin(checker.getTypeAtLocation(up.parent.right))) problem = describeWrite(up.parent.right);
         } else if (container && ts.isCallExpression(up) && up.arguments.includes(whole)) {
           const parameter = checker.getContextualType(whole);
-          if (parameter === undefined || anyWithin(parameter)) problem = say(whole);
+          if (parameter === undefined || anyWithin(parameter)) problem = describeWrite(whole);
         }
       }
       ts.forEachChild(node, visit);
@@ -375,9 +375,9 @@ function unknownWrite(
 
 /** Returns the shape of the values recorded for one parameter. An omitted argument counts as `undefined`. */
 export function parameterShape(ts: TypeScript, node: FunctionNode, index: number, slot: Slot): Shape {
-  const parameter = parametersOf(ts, node)[index]!;
+  const parameter = valueParameters(ts, node)[index]!;
   if (parameter.dotDotDotToken !== undefined) {
-    const elements = union(slot.given.slice(index));
+    const elements = mergeShapes(slot.given.slice(index));
     return { n: slot.calls, a: { n: slot.calls, e: elements, m: 0 } };
   }
   const seen = slot.given[index] ?? { n: 0 };
@@ -389,7 +389,7 @@ export function parameterShape(ts: TypeScript, node: FunctionNode, index: number
 }
 
 /** Returns the part of a type that is too general, such as `any`, `object` or `{}`, or null. */
-function emptyWord(ts: TypeScript, node: classic.TypeNode): string | null {
+function findVagueType(ts: TypeScript, node: classic.TypeNode): string | null {
   let word: string | null = null;
   const visit = (inner: classic.Node): void => {
     if (
@@ -417,7 +417,7 @@ const LITERALS_MAX = 4; // a longer union of literals only lists what the tests 
 const MEMBERS_MAX = 4; // a larger object type should be named by a person
 const TEXT_MAX = 120;
 
-function unwieldy(ts: TypeScript, node: classic.TypeNode): string | null {
+function findReadabilityProblem(ts: TypeScript, node: classic.TypeNode): string | null {
   let found: string | null = node.getText().length > TEXT_MAX ? `${node.getText().slice(0, 60)}… is too long to read` : null;
   const visit = (inner: classic.Node): void => {
     if (
@@ -440,7 +440,7 @@ function unwieldy(ts: TypeScript, node: classic.TypeNode): string | null {
  * Returns a kind of value that the type allows but no test passes, or null. There is no evidence that the code handles such a
  * value.
  */
-function neverSeen(ts: TypeScript, declared: classic.Type, seen: Shape): string | null {
+function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): string | null {
   const { TypeFlags } = ts;
   if (!declared.isUnion()) return null;
   const kinds: readonly (readonly [number, unknown, string])[] = [
@@ -460,7 +460,7 @@ function neverSeen(ts: TypeScript, declared: classic.Type, seen: Shape): string 
  * Returns a runtime check in the body that the declared type would make redundant, or null. Such a check suggests that the
  * function accepts more than the tests pass.
  */
-function doubted(
+function findContradictingCheck(
   compiler: Compiler,
   node: FunctionNode,
   parameter: classic.ParameterDeclaration,
@@ -479,7 +479,7 @@ function doubted(
   const object = members.some((member) => (member.flags & TypeFlags.Object) !== 0 && member.getCallSignatures().length === 0);
   const nullish = has(TypeFlags.Null | TypeFlags.Undefined);
   const falsy = nullish || has(TypeFlags.BooleanLike) || (seen.s?.v?.includes('') ?? false) || (seen.d?.v?.includes(0) ?? false);
-  const words: Readonly<Record<string, boolean>> = {
+  const allowsTypeof: Readonly<Record<string, boolean>> = {
     string: has(TypeFlags.StringLike),
     number: has(TypeFlags.NumberLike),
     boolean: has(TypeFlags.BooleanLike),
@@ -489,15 +489,15 @@ function doubted(
     function: called,
     object: object || has(TypeFlags.Null),
   };
-  let doubt: string | null = null;
+  let contradiction: string | null = null;
   // A validator such as `isFoo` or `assertFoo` accepts any value, whatever the tests pass.
-  const examines = /(?:^|[.[\s])(?:is|assert|validate|check|ensure|verify)(?![a-z])[\w$]*$/.test(
+  const isValidator = /(?:^|[.[\s])(?:is|assert|validate|check|ensure|verify)(?![a-z])[\w$]*$/.test(
     ownerName(ts, node.getSourceFile(), node.body!.getStart()),
   );
-  const isIt = (expression: classic.Expression): boolean =>
+  const isParameter = (expression: classic.Expression): boolean =>
     ts.isIdentifier(expression) && expression.text === name.text && checker.getSymbolAtLocation(expression) === symbol;
   const visit = (inner: classic.Node): void => {
-    if (doubt !== null) return;
+    if (contradiction !== null) return;
     if (ts.isBinaryExpression(inner)) {
       const { left, right, operatorToken } = inner;
       const text = inner.getText().slice(0, 80);
@@ -507,58 +507,58 @@ function doubted(
         [right, left],
       ] as const) {
         if (!equality) break;
-        if (ts.isTypeOfExpression(one) && isIt(one.expression) && ts.isStringLiteralLike(other)) {
+        if (ts.isTypeOfExpression(one) && isParameter(one.expression) && ts.isStringLiteralLike(other)) {
           // `typeof x === 'string'` on a parameter typed only as a string implies that it may be something else.
-          if (examines || words[other.text] !== true || members.length < 2) doubt = `\`${text}\``;
+          if (isValidator || allowsTypeof[other.text] !== true || members.length < 2) contradiction = `\`${text}\``;
         }
-        if (isIt(one)) {
+        if (isParameter(one)) {
           const loose = operatorToken.getText().length === 2;
-          if (other.kind === ts.SyntaxKind.NullKeyword && !(loose ? nullish : has(TypeFlags.Null))) doubt = `\`${text}\``;
+          if (other.kind === ts.SyntaxKind.NullKeyword && !(loose ? nullish : has(TypeFlags.Null))) contradiction = `\`${text}\``;
           if (ts.isIdentifier(other) && other.text === 'undefined' && !(loose ? nullish : has(TypeFlags.Undefined)))
-            doubt = `\`${text}\``;
+            contradiction = `\`${text}\``;
           if (
             (other.kind === ts.SyntaxKind.TrueKeyword || other.kind === ts.SyntaxKind.FalseKeyword) &&
             (!has(TypeFlags.BooleanLike) || (!nullish && members.length < 2))
           )
-            doubt = `\`${text}\``;
+            contradiction = `\`${text}\``;
         }
       }
-      if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isIt(left) && (examines || members.length < 2))
-        doubt = `\`${text}\``;
-      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isIt(left) && !nullish) doubt = `\`${text}\``;
+      if (operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword && isParameter(left) && (isValidator || members.length < 2))
+        contradiction = `\`${text}\``;
+      if (operatorToken.kind === ts.SyntaxKind.QuestionQuestionToken && isParameter(left) && !nullish) contradiction = `\`${text}\``;
       if (
         (operatorToken.kind === ts.SyntaxKind.BarBarToken || operatorToken.kind === ts.SyntaxKind.AmpersandAmpersandToken) &&
-        isIt(left) &&
+        isParameter(left) &&
         !falsy
       )
-        doubt = `\`${text}\``;
+        contradiction = `\`${text}\``;
     }
-    if (ts.isPrefixUnaryExpression(inner) && inner.operator === ts.SyntaxKind.ExclamationToken && isIt(inner.operand) && !falsy)
-      doubt = `\`${inner.getText()}\``;
-    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isIt(inner.expression) && !falsy)
-      doubt = `\`if (${name.text})\``;
-    if (ts.isConditionalExpression(inner) && isIt(inner.condition) && !falsy) doubt = `\`${name.text} ?\``;
+    if (ts.isPrefixUnaryExpression(inner) && inner.operator === ts.SyntaxKind.ExclamationToken && isParameter(inner.operand) && !falsy)
+      contradiction = `\`${inner.getText()}\``;
+    if ((ts.isIfStatement(inner) || ts.isWhileStatement(inner)) && isParameter(inner.expression) && !falsy)
+      contradiction = `\`if (${name.text})\``;
+    if (ts.isConditionalExpression(inner) && isParameter(inner.condition) && !falsy) contradiction = `\`${name.text} ?\``;
     if (
       (ts.isPropertyAccessExpression(inner) || ts.isElementAccessExpression(inner) || ts.isCallExpression(inner)) &&
       inner.questionDotToken !== undefined &&
-      isIt(inner.expression) &&
+      isParameter(inner.expression) &&
       !nullish
     )
-      doubt = `\`${inner.getText().slice(0, 60)}\``;
+      contradiction = `\`${inner.getText().slice(0, 60)}\``;
     if (
       ts.isCallExpression(inner) &&
       inner.arguments.length >= 1 &&
-      isIt(inner.arguments[0]!) &&
-      (examines || members.length < 2) &&
+      isParameter(inner.arguments[0]!) &&
+      (isValidator || members.length < 2) &&
       /(?:^|\.)(?:isArray|isBuffer|isInteger|isFinite|isNaN|String|Number|Boolean|isView|toString\.call)$/.test(
         inner.expression.getText(),
       )
     )
-      doubt = `\`${inner.getText().slice(0, 60)}\``;
+      contradiction = `\`${inner.getText().slice(0, 60)}\``;
     ts.forEachChild(inner, visit);
   };
   visit(node.body!);
-  return doubt;
+  return contradiction;
 }
 
 /** Returns a test of whether a class label in a recording refers to a given compiler type. */
@@ -568,14 +568,14 @@ export function classMatcher(compiler: Compiler): SameClass {
     const symbol = type.symbol as classic.Symbol | undefined;
     if (symbol === undefined) return false;
     if (!label.startsWith('own:')) {
-      const outside = (symbol.declarations ?? []).every((node) => compiler.relative(node.getSourceFile().fileName) === null);
+      const outside = (symbol.declarations ?? []).every((node) => compiler.checkoutPath(node.getSourceFile().fileName) === null);
       return !label.startsWith('other#') && outside && label.slice(label.indexOf('#') + 1) === symbol.name;
     }
     const [, path, kind, number] = /^own:(.*)#([fc])(\d+)$/.exec(label) ?? [];
     const source = path === undefined ? undefined : compiler.source(path);
     if (source === undefined) return false;
     const owner: classic.Node | undefined =
-      kind === 'c' ? classesOf(ts, source)[Number(number)] : functionsOf(ts, source)[Number(number)];
+      kind === 'c' ? listClasses(ts, source)[Number(number)] : listFunctions(ts, source)[Number(number)];
     return (symbol.declarations ?? []).some(
       (node) =>
         node === owner ||

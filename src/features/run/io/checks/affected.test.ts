@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { affectedTests, moduleGraph, type ModuleGraph, narrow, testFiles } from './affected.ts';
-import { importsOf } from './imports.ts';
+import { scanImports } from './imports.ts';
 
 const graphOf = (files: Readonly<Record<string, string>>): Promise<ModuleGraph> =>
   moduleGraph(Object.keys(files), (path) => Promise.resolve(files[path] ?? null));
@@ -24,7 +24,7 @@ await import(\`./dyn\`)
 require.resolve('./resolved')
 fork(path.join(__dirname, '..', 'child.js'))
 `;
-    expect(importsOf(text)).toEqual({
+    expect(scanImports(text)).toEqual({
       computed: false,
       imports: [
         ['./a.js', 'load'],
@@ -52,12 +52,12 @@ const s = "require('x3')", t = \`\${ y / 2 } import './x4'\`, r = /require\\('.\
 const half = (a + b) / 2 /* ' */; a = b / c; const q = "it's"
 obj.require('x6'); import.meta.url; exports.import = 1
 `;
-    expect(importsOf(text)).toEqual({ computed: false, imports: [] });
+    expect(scanImports(text)).toEqual({ computed: false, imports: [] });
   });
 
   it('reads past a non-null assertion and a closing JSX tag', () => {
     const text = "const a = b! / 2, c = require('./c')\nfunction F() { return <p>{a}</p> }\nrequire('./d')";
-    expect(importsOf(text).imports).toEqual([
+    expect(scanImports(text).imports).toEqual([
       { specifier: './c', kind: 'load' },
       { specifier: './d', kind: 'load' },
     ]);
@@ -69,12 +69,12 @@ obj.require('x6'); import.meta.url; exports.import = 1
     ['comment', `/*${'*a'.repeat(500_000)}*/`],
     ['regular expression', `x = /${'[a]'.repeat(330_000)}/`],
   ])('reads past a %s of a million characters', (_kind, literal) => {
-    expect(importsOf(`${literal};require('./a')`)).toEqual({ computed: false, imports: [{ specifier: './a', kind: 'load' }] });
+    expect(scanImports(`${literal};require('./a')`)).toEqual({ computed: false, imports: [{ specifier: './a', kind: 'load' }] });
   });
 
   it('says when a name is computed, and never throws', () => {
-    expect(importsOf('const x = require(name)').computed).toBe(true);
-    expect(importsOf("require(path.join(__dirname, 'x.js'))")).toEqual({
+    expect(scanImports('const x = require(name)').computed).toBe(true);
+    expect(scanImports("require(path.join(__dirname, 'x.js'))")).toEqual({
       computed: false,
       imports: [{ specifier: './x.js', kind: 'path' }],
     });
@@ -82,7 +82,7 @@ obj.require('x6'); import.meta.url; exports.import = 1
       fc.property(
         fc.string({ unit: fc.constantFrom('`', '${', '}', '{', '/', "'", '"', '\\', '\n', 'import', ' ', '(', 'x') }),
         (text) => {
-          expect(Array.isArray(importsOf(text).imports)).toBe(true);
+          expect(Array.isArray(scanImports(text).imports)).toBe(true);
         },
       ),
     );

@@ -8,7 +8,7 @@
  */
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../../core/contracts/index.ts';
-import { type Import, importsOf } from './imports.ts';
+import { type Import, scanImports } from './imports.ts';
 import { splitChain } from './script.ts';
 
 export interface ModuleGraph {
@@ -57,11 +57,11 @@ export async function moduleGraph(
 ): Promise<ModuleGraph> {
   const tracked = new Set(paths);
   const code = paths.filter((path) => CODE.test(path) && !path.includes('node_modules/'));
-  const packages = await packagesOf(paths, read);
+  const packages = await readPackages(paths, read);
   const modules = new Map<string, ModuleNode>();
   for (const path of code.slice(0, MODULES_MAX)) {
     const text = await read(path);
-    if (text !== null) modules.set(path, nodeOf(path, text, tracked, packages));
+    if (text !== null) modules.set(path, buildModuleNode(path, text, tracked, packages));
   }
   return { modules, leftOut: Math.max(0, code.length - MODULES_MAX) };
 }
@@ -74,7 +74,7 @@ interface Package {
   readonly exports: unknown;
 }
 
-async function packagesOf(paths: readonly string[], read: (path: string) => Promise<string | null>): Promise<Package[]> {
+async function readPackages(paths: readonly string[], read: (path: string) => Promise<string | null>): Promise<Package[]> {
   const found: Package[] = [];
   for (const path of paths) {
     if (!/(?:^|\/)package\.json$/.test(path) || path.includes('node_modules/')) continue;
@@ -94,8 +94,8 @@ async function packagesOf(paths: readonly string[], read: (path: string) => Prom
   return found.toSorted((a, b) => b.directory.length - a.directory.length);
 }
 
-function nodeOf(path: string, text: string, tracked: ReadonlySet<string>, packages: readonly Package[]): ModuleNode {
-  const { imports, computed } = importsOf(text);
+function buildModuleNode(path: string, text: string, tracked: ReadonlySet<string>, packages: readonly Package[]): ModuleNode {
+  const { imports, computed } = scanImports(text);
   const found: { path: string; kind: Import['kind'] }[] = [];
   let open = computed ? 'it imports by a computed name' : '';
   for (const { specifier, kind } of imports) {
@@ -119,14 +119,14 @@ function resolve(
 ): readonly string[] | null {
   const own = packages.find((one) => one.directory === '' || from.startsWith(`${one.directory}/`));
   if (/^\.{1,2}(?:\/|$)/.test(specifier)) {
-    const target = join(directoryOf(from), specifier);
+    const target = join(parentDirectory(from), specifier);
     if (target === null) return [];
     const file = fileAt(target);
     // A missing non-code file, such as an asset, is not a module of this tree. Any other missing path may be generated, so it is
     // unknown.
     return file !== null ? [file] : /\.[a-z]+$/i.test(target) && !CODE.test(target) ? [] : null;
   }
-  if (specifier.startsWith('#') && own !== undefined) return mapped(own.imports, specifier, own);
+  if (specifier.startsWith('#') && own !== undefined) return resolveMapped(own.imports, specifier, own);
   if (/^[@~]\//.test(specifier)) return null; // a bundler alias
   const name = specifier.split('/', specifier.startsWith('@') ? 2 : 1).join('/');
   const target = packages.find((one) => one.name !== '' && one.name === name);
@@ -137,7 +137,7 @@ function resolve(
       isRecord(target.exports) && Object.keys(target.exports).some((key) => key.startsWith('.'))
         ? target.exports
         : { '.': target.exports };
-    return mapped(map, rest, target);
+    return resolveMapped(map, rest, target);
   }
   const file = fileAt(join(target.directory, rest === '.' ? target.main : rest) ?? '');
   return file === null ? null : [file];
@@ -152,18 +152,18 @@ function resolve(
   }
 
   /** Resolves a key in an `imports` or `exports` map to the targets of all conditions, which errs towards more tests. */
-  function mapped(map: Readonly<Record<string, unknown>>, key: string, within: Package): readonly string[] | null {
-    let hole = '';
+  function resolveMapped(map: Readonly<Record<string, unknown>>, key: string, within: Package): readonly string[] | null {
+    let wildcard = '';
     let value = map[key];
     if (value === undefined)
-      for (const [pattern, said] of Object.entries(map)) {
+      for (const [pattern, declaredTarget] of Object.entries(map)) {
         const [before = '', after] = pattern.split('*');
         if (after === undefined || !key.startsWith(before) || !key.endsWith(after) || key.length < before.length + after.length)
           continue;
-        hole = key.slice(before.length, key.length - after.length);
-        value = said;
+        wildcard = key.slice(before.length, key.length - after.length);
+        value = declaredTarget;
       }
-    const files = strings(value).flatMap((one) => fileAt(join(within.directory, one.replaceAll('*', hole)) ?? '') ?? []);
+    const files = strings(value).flatMap((one) => fileAt(join(within.directory, one.replaceAll('*', wildcard)) ?? '') ?? []);
     return files.length === 0 ? null : [...new Set(files)];
   }
 }
@@ -175,7 +175,7 @@ function strings(value: unknown): string[] {
 
 const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
-const directoryOf = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
+const parentDirectory = (path: string): string => path.slice(0, Math.max(0, path.lastIndexOf('/')));
 
 /** Joins two paths into a repository-relative one. Returns null if the result is outside the repository. */
 function join(base: string, to: string): string | null {
@@ -210,18 +210,18 @@ export function affectedTests(graph: ModuleGraph, tests: readonly string[], chan
   for (const path of changed)
     if (!graph.modules.has(path) && !importers.has(path) && !/\.(?:md|markdown|txt|d\.ts)$/i.test(path))
       return { tests: null, why: `${path} is not in the import graph` };
-  const up = (from: readonly string[]): Set<string> => {
+  const withImporters = (from: readonly string[]): Set<string> => {
     const reached = new Set(from);
     for (const path of reached) for (const importer of importers.get(path) ?? []) reached.add(importer);
     return reached;
   };
-  const sure = up(changed);
-  const open = [...graph.modules].filter(([path, node]) => node.open !== '' && !sure.has(path)).map(([path]) => path);
-  const reached = up([...sure, ...open]);
-  const unsure = tests.find((path) => reached.has(path) && !sure.has(path));
+  const certain = withImporters(changed);
+  const open = [...graph.modules].filter(([path, node]) => node.open !== '' && !certain.has(path)).map(([path]) => path);
+  const reached = withImporters([...certain, ...open]);
+  const unsure = tests.find((path) => reached.has(path) && !certain.has(path));
   const seen = tests.filter((path) => reached.has(path));
   if (unsure === undefined) return { tests: seen, why: '' };
-  const first = open.find((path) => up([path]).has(unsure))!;
+  const first = open.find((path) => withImporters([path]).has(unsure))!;
   return { tests: seen, why: `${first}: ${graph.modules.get(first)!.open}, so its tests count as affected` };
 }
 
@@ -260,14 +260,14 @@ function testCommand(command: string): TestCommand | null {
   if (splitChain(command)?.length !== 1 || /[$\\]/.test(command)) return null;
   const all = shellWords(command);
   const env: string[] = [];
-  const through: string[] = [];
+  const launchers: string[] = [];
   let at = 0;
   for (let wrapped = false; at < all.length; at += 1) {
     const word = all[at]!;
     if (/^[A-Za-z_]\w*=/.test(word))
       env.push(`${word.slice(0, word.indexOf('=') + 1)}${shellWord(word.slice(word.indexOf('=') + 1))}`);
     else if (/^(?:c8|nyc)$/.test(word)) wrapped = true;
-    else if (word === 'yarn') through.push(word); // keep `yarn`, since with Plug'n'Play the runner is not in a bin directory
+    else if (word === 'yarn') launchers.push(word); // keep `yarn`, since with Plug'n'Play the runner is not in a bin directory
     else if (!/^(?:cross-env|npx|pnpm|bunx|exec|env|--yes|-y|--no-install|--)$/.test(word) && !(wrapped && !isRunner(word)))
       break;
   }
@@ -290,7 +290,7 @@ function testCommand(command: string): TestCommand | null {
     } else files.push(word);
   }
   if (runner === 'vitest' && own[1] !== 'run' && !own.includes('--run')) return null;
-  return { runner, env, words: [...through, ...own], files };
+  return { runner, env, words: [...launchers, ...own], files };
 }
 
 /** Splits a command into words and removes the quotes: `a='b c' "d"` gives `a=b c` and `d`. */
@@ -389,8 +389,8 @@ export function narrow(
   if (files !== null && runner === 'jest') extra.push('--runTestsByPath');
   const env = runner === 'tap' ? ['TAP_ALLOW_INCOMPLETE_COVERAGE=1', 'TAP_ALLOW_EMPTY_COVERAGE=1', ...command.env] : command.env;
   // Leave a glob unquoted if the original command had the shell expand it.
-  const spelled = chosen.map((file) => (files === null && !/['"]/.test(check.command) ? file : shellWord(file)));
-  return [...env, ...[...command.words, ...extra].map(shellWord), ...spelled].join(' ');
+  const fileArguments = chosen.map((file) => (files === null && !/['"]/.test(check.command) ? file : shellWord(file)));
+  return [...env, ...[...command.words, ...extra].map(shellWord), ...fileArguments].join(' ');
 }
 
 /** Returns the name of the check's test runner, or null if its command cannot be parsed. */

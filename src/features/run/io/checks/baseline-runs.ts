@@ -9,7 +9,7 @@ import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, RunChecks } from './checker.ts';
 import { mayBuild } from './script.ts';
 import { textCache, verdictKey } from './verdict-cache.ts';
-import { summary, type Verdict } from './verdicts.ts';
+import { summarizeVerdict, type Verdict } from './verdicts.ts';
 
 /** The saved state of a pass. `problem` and `notes` describe the checkout, and are absent until all its checks have finished. */
 interface Saved extends Partial<RunChecks> {
@@ -35,7 +35,7 @@ export class BaselineRuns {
     const key = verdictKey([label, ...(await this.#checks.keys(this.#payload, specs, this.#io))]);
     const saved = JSON.parse((await store.get(key)) ?? '{"verdicts":[]}') as Saved;
     const announce = announces ? this.#checks.options.onVerdict : undefined;
-    for (const verdict of saved.verdicts) announce?.(summary(verdict));
+    for (const verdict of saved.verdicts) announce?.(summarizeVerdict(verdict));
     if (saved.notes !== undefined) return saved as RunChecks;
 
     const done = new Map(saved.verdicts.map((verdict) => [verdict.check, verdict]));
@@ -51,7 +51,7 @@ export class BaselineRuns {
     };
     let ran: RunChecks;
     try {
-      ran = await this.#checks.fresh(this.#payload, needed, label, this.#io, onVerdict);
+      ran = await this.#checks.runFresh(this.#payload, needed, label, this.#io, onVerdict);
     } finally {
       await saving;
     }

@@ -61,14 +61,14 @@ export function entryPoints({ main, module, types, bin, exports }: Readonly<Reco
 
 /** Whether a test imports the package by its name, its directory or its output directory. */
 async function testsLoad(tree: Tree, { directory, name }: Buildable, outputs: readonly string[]): Promise<boolean> {
-  const places = outputs.map((entry) => posix.join(directory, entry.split('/')[0]!));
+  const outputDirectories = outputs.map((entry) => posix.join(directory, entry.split('/')[0]!));
   const tests = tree.treeFiles.filter((path) => (directory === '' || path.startsWith(`${directory}/`)) && TEST_FILE.test(path));
   for (const path of tests.slice(0, TESTS_READ_MAX)) {
     const text = (await tree.readFile(path)) ?? '';
     for (const [, specifier = ''] of text.matchAll(/\b(?:from|import|require)[\s(]{1,8}['"]([^'"\n]{1,200})['"]/g)) {
       const target = specifier.startsWith('.') ? posix.join(posix.dirname(path), specifier).replace(/\/$/, '') : null;
       if (target === null ? specifier === name : target === (directory || '.')) return true;
-      if (places.some((place) => `${target}/`.startsWith(`${place}/`))) return true;
+      if (outputDirectories.some((outputDirectory) => `${target}/`.startsWith(`${outputDirectory}/`))) return true;
     }
   }
   return false;

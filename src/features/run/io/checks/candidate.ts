@@ -9,9 +9,9 @@ import type { Checks } from './checker.ts';
 import { firstChecks } from './first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
 import { runChecks } from './retry.ts';
-import { kindOf } from './script.ts';
+import { classifyCommand } from './script.ts';
 import { Diagnosis } from './unusable.ts';
-import { type Described, differences, type EarlierTests, readVerdicts, summary, testsIn, type Verdict } from './verdicts.ts';
+import { type VerdictWithSpec, verdictDifferences, type EarlierTests, readVerdicts, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
 
 export interface CheckRules {
   readonly judge: LandingRule;
@@ -24,8 +24,8 @@ export interface CheckRules {
 export interface Accepted {
   readonly payload: work.CheckPayload;
   readonly compared: readonly Compared[];
-  readonly taskChecks: readonly Described[];
-  readonly guards: readonly Described[];
+  readonly taskChecks: readonly VerdictWithSpec[];
+  readonly guards: readonly VerdictWithSpec[];
   /** Unstable checks and tests, including those that were flaky on this tree. */
   readonly unstable: readonly string[];
   readonly earlier: readonly EarlierTests[];
@@ -51,14 +51,14 @@ const DETAIL_MAX = 400;
 
 export function checkActivity(checks: Checks, rules: CheckRules): ActivityFunction<work.CheckPayload, work.CheckResult> {
   return async (payload, io) => {
-    const baseline = describe(await readVerdicts(io.blobs, payload.baseline), payload.checks);
+    const baseline = withSpecs(await readVerdicts(io.blobs, payload.baseline), payload.checks);
     const earlier = baseline[0]?.earlier ?? [];
     const known = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
     const specs = known.length > 0 ? known : await firstChecks(checks, payload, io);
-    const own = ownChecks(payload);
-    let made: Judge | null = null;
-    const judgeOf = (all: readonly work.CheckSpec[]): Judge =>
-      (made ??= new Judge(payload, baseline, all.filter(isShared), rules.judge));
+    const own = taskCheckSpecs(payload);
+    let cachedJudge: Judge | null = null;
+    const getJudge = (all: readonly work.CheckSpec[]): Judge =>
+      (cachedJudge ??= new Judge(payload, baseline, all.filter(isShared), rules.judge));
     const measured = await runChecks(
       checks,
       payload,
@@ -67,37 +67,37 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
         redetect: true,
         serial: payload.serial,
         unstable: payload.unstable,
-        before: (check, all) => judgeOf(all).before(check),
+        before: (check, all) => getJudge(all).before(check),
         blames: (verdict, all) =>
-          own.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judgeOf(all).blames(verdict),
+          own.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : getJudge(all).blames(verdict),
       },
       io,
     );
-    const verdicts = measured.results.map(({ spec, verdict }): Described => ({ ...verdict, spec }));
-    const resultOf = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
-      verdicts: verdicts.map(summary),
+    const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec }));
+    const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
+      verdicts: verdicts.map(summarizeVerdict),
       violations,
       blob: await io.blobs.put(JSON.stringify(verdicts)),
       failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
     });
     const { problem } = measured;
-    if (problem?.kind === 'broken') return resultOf([{ rule: 'check-could-not-run', detail: problem.detail }]);
-    if (problem !== null) return { ...(await resultOf([])), untested: problem.detail };
+    if (problem?.kind === 'broken') return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
+    if (problem !== null) return { ...(await buildResult([])), untested: problem.detail };
 
     const shared = verdicts.filter(({ spec }) => isShared(spec));
-    const ofTasks = verdicts.slice(shared.length);
+    const taskVerdicts = verdicts.slice(shared.length);
     const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...failedAgain(verdict, payload.unstable)]);
-    const judge = judgeOf(measured.checks);
+    const judge = getJudge(measured.checks);
     const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
-    const violations = [...outcome.violations, ...ofTasks.flatMap((verdict, at) => ownViolation(verdict, own[at]!.landed))];
-    if (violations.length > 0) return { ...(await resultOf(violations)), ...listed('flaky', flaky, FLAKY_MAX) };
+    const violations = [...outcome.violations, ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, own[at]!.landed))];
+    if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
 
     const examined = await rules.examine?.(
       {
         payload,
         compared: outcome.compared,
-        taskChecks: ofTasks.filter((_, at) => own[at]!.landed === null),
-        guards: ofTasks.filter((_, at) => own[at]!.landed !== null),
+        taskChecks: taskVerdicts.filter((_, at) => own[at]!.landed === null),
+        guards: taskVerdicts.filter((_, at) => own[at]!.landed !== null),
         unstable: [...judge.unstable, ...flaky],
         earlier,
       },
@@ -108,18 +108,18 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
     const isSame =
       isSameBaseline(baseline, next) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
     return {
-      ...(await resultOf([])),
+      ...(await buildResult([])),
       ...(review.length === 0 ? {} : { review }),
-      ...listed('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
-      ...listed('newTests', examined?.newTests ?? [], VERIFIED_MAX),
-      ...listed('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
+      ...optionalList('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
+      ...optionalList('newTests', examined?.newTests ?? [], VERIFIED_MAX),
+      ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
       ...(isSame ? {} : { next: { blob: await io.blobs.put(JSON.stringify(next)), unusable: outcome.unusable } }),
     };
   };
 }
 
 /** Attaches its check spec to each verdict. A baseline that was stored without specs refers to the run's checks. */
-function describe(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[]): Described[] {
+function withSpecs(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[]): VerdictWithSpec[] {
   return verdicts.flatMap((verdict) => {
     const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
     return spec === undefined ? [] : [{ ...verdict, spec }];
@@ -129,7 +129,7 @@ function describe(verdicts: readonly Verdict[], checks: readonly work.CheckSpec[
 const isShared = ({ source }: work.CheckSpec): boolean => source !== TASK_SOURCE;
 
 /** Returns the checks of the candidate tasks, then those of landed tasks, with each command only once. */
-function ownChecks({ taskChecks, guards = [] }: work.CheckPayload): { spec: work.CheckSpec; landed: string | null }[] {
+function taskCheckSpecs({ taskChecks, guards = [] }: work.CheckPayload): { spec: work.CheckSpec; landed: string | null }[] {
   const landedBy = new Map<string, string | null>(taskChecks.map((command) => [command, null]));
   for (const { command, task } of guards) if (!landedBy.has(command)) landedBy.set(command, task);
   return [...landedBy].map(([command, landed]) => {
@@ -138,7 +138,7 @@ function ownChecks({ taskChecks, guards = [] }: work.CheckPayload): { spec: work
       name: name.length > 200 ? `${name.slice(0, 199)}…` : name,
       command,
       directory: '',
-      kind: kindOf(command, 'test'),
+      kind: classifyCommand(command, 'test'),
       timeout: TASK_CHECK_TIMEOUT_MS,
       source: TASK_SOURCE,
     };
@@ -146,7 +146,7 @@ function ownChecks({ taskChecks, guards = [] }: work.CheckPayload): { spec: work
   });
 }
 
-function ownViolation({ check, status, cause }: Verdict, landed: string | null): work.Violation[] {
+function taskCheckViolation({ check, status, cause }: Verdict, landed: string | null): work.Violation[] {
   if (status === 'green') return [];
   const undone = landed === null ? '' : `; this change would undo task ${landed}, which has landed`;
   return [{ rule: 'task-check-failed', detail: `${check}: ${cause || status}${undone}` }];
@@ -159,13 +159,13 @@ function ownViolation({ check, status, cause }: Verdict, landed: string | null):
 function failedAgain(verdict: Verdict, unstable: readonly string[]): string[] {
   if (verdict.status === 'green') return [];
   const { check } = verdict;
-  return [check, ...testsIn(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
+  return [check, ...testsInState(verdict, 'fail').map((test) => `${check}: ${test}`)].filter((name) => unstable.includes(name));
 }
 
 /** Returns a check's verdict for the next baseline. A failure that was excused as unstable must not be recorded as expected. */
-function nextVerdict({ before, after }: Compared): Described[] {
+function nextVerdict({ before, after }: Compared): VerdictWithSpec[] {
   if (after === null) return [];
-  const failing = testsIn(after, 'fail');
+  const failing = testsInState(after, 'fail');
   const excused = failing.filter((test) => before?.tests?.[test] === 'pass' || after.flaky?.includes(`${after.check}: ${test}`));
   if (before === null || after.status !== 'red' || after.persistent !== undefined) return [after];
   if (before.status === 'green' && after.tests === null) return [{ ...before, spec: after.spec }];
@@ -175,17 +175,17 @@ function nextVerdict({ before, after }: Compared): Described[] {
 }
 
 /** Stores the earlier tests in the baseline's first verdict, so that a change that was checked without them is checked again. */
-function withEarlier(verdicts: readonly Described[], earlier: readonly EarlierTests[]): Described[] {
+function withEarlier(verdicts: readonly VerdictWithSpec[], earlier: readonly EarlierTests[]): VerdictWithSpec[] {
   return verdicts.map(({ earlier: _old, ...verdict }, at) =>
     at === 0 && earlier.length > 0 ? { ...verdict, earlier } : verdict,
   );
 }
 
 /** Identifies a scanner result without its position, so that a baseline stays valid when lines only move. */
-const placeless = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
+const resultKey = ({ path, text, code }: work.ScannerResult): string => `${path} ${text} ${code}`;
 
-function isSameBaseline(baseline: readonly Described[], next: readonly Described[]): boolean {
-  const specsOf = (verdicts: readonly Described[]): string =>
+function isSameBaseline(baseline: readonly VerdictWithSpec[], next: readonly VerdictWithSpec[]): boolean {
+  const serializeSpecs = (verdicts: readonly VerdictWithSpec[]): string =>
     JSON.stringify(
       verdicts.map(({ spec, earlier, failing, sarif }) => [
         spec.name,
@@ -193,11 +193,11 @@ function isSameBaseline(baseline: readonly Described[], next: readonly Described
         spec.directory,
         earlier,
         failing,
-        sarif?.results.map(placeless),
-        sarif?.suppressed.map(placeless),
+        sarif?.results.map(resultKey),
+        sarif?.suppressed.map(resultKey),
       ]),
     );
-  return specsOf(baseline) === specsOf(next) && differences(baseline, next).length === 0;
+  return serializeSpecs(baseline) === serializeSpecs(next) && verdictDifferences(baseline, next).length === 0;
 }
 
 function bounded(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
@@ -208,7 +208,7 @@ function bounded(reasons: readonly work.ReviewReason[]): work.ReviewReason[] {
   });
 }
 
-function listed<Key extends string>(key: Key, names: readonly string[], max: number): Partial<Record<Key, string[]>> {
+function optionalList<Key extends string>(key: Key, names: readonly string[], max: number): Partial<Record<Key, string[]>> {
   const shown = [...new Set(names)].slice(0, max).map(clip);
   return shown.length === 0 ? {} : ({ [key]: shown } as Record<Key, string[]>);
 }

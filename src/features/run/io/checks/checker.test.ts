@@ -2,13 +2,13 @@ import { tmpdir } from 'node:os';
 import { expect, it } from 'vitest';
 import { type ActivityIo, InterruptedError } from '../../../../runtime/embedded/activity.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
-import { placesOf } from '../../../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../../runtime/embedded/places.ts';
 import { Checks } from './checker.ts';
 
 it('asks again what a killed warden cut off: a rejection is not remembered as the answer', async () => {
   const repository = tmpdir();
   const checks = new Checks({
-    places: placesOf(repository, { SKEIN_CACHE: tmpdir() }),
+    places: repositoryPlaces(repository, { SKEIN_CACHE: tmpdir() }),
     checkout: () => Promise.resolve(),
   });
   let cut = true;

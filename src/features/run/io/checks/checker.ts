@@ -14,11 +14,11 @@ import { childEnv, dependencyStamp, provideDependencies, toolchainSettings, user
 import type { DependencyProblem } from '../../adapters/environment/tree-dependencies.ts';
 import { releaseCheckout } from '../../adapters/repository/checkout-pool.ts';
 import { removeInBackground } from '../../adapters/repository/remove-tree.ts';
-import { checksOfTree, isDetected, treeOnDisk } from './redetect.ts';
-import { type Checkout, runCheck, type RunCheck, start } from './run.ts';
+import { redetectChecks, isDetected, treeOnDisk } from './redetect.ts';
+import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
 import { mayBuild } from './script.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
-import { notRun, summary, type Verdict } from './verdicts.ts';
+import { notRunVerdict, summarizeVerdict, type Verdict } from './verdicts.ts';
 
 export interface CheckActivities {
   readonly places: Places;
@@ -53,7 +53,7 @@ export interface RunChecks {
 }
 
 /** The result of preparing a checkout. `failed` is the verdict that all checks get if the `setup` command failed. */
-export interface Ready {
+export interface CheckoutStatus {
   readonly failed: Omit<work.CheckVerdict, 'check'> | null;
   readonly notes: readonly string[];
   readonly problem: DependencyProblem | null;
@@ -91,7 +91,7 @@ export class Checks {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly #cache: VerdictCache;
   #node: Promise<string> | null = null;
-  #turn: Promise<unknown> = Promise.resolve();
+  #queue: Promise<unknown> = Promise.resolve();
 
   constructor(options: CheckActivities) {
     this.options = options;
@@ -99,13 +99,13 @@ export class Checks {
     this.env = options.env ?? process.env;
   }
 
-  async keys(of: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<readonly string[]> {
-    const conditions = await this.#conditions(of, io);
-    return checks.map((check) => keyOf(conditions, check));
+  async keys(target: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<readonly string[]> {
+    const conditions = await this.#conditions(target, io);
+    return checks.map((check) => checkCacheKey(conditions, check));
   }
 
   /** Returns the cached verdict of each check, or null. */
-  async kept(keys: readonly string[], checks: readonly work.CheckSpec[]): Promise<readonly (Verdict | null)[]> {
+  async cachedVerdicts(keys: readonly string[], checks: readonly work.CheckSpec[]): Promise<readonly (Verdict | null)[]> {
     const found: (Verdict | null)[] = [];
     for (const [index, key] of keys.entries()) {
       const verdict = this.#isCaching ? await this.#cache.get(key) : null;
@@ -114,7 +114,7 @@ export class Checks {
     return found;
   }
 
-  async keep(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
+  async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
     if (!this.#isCaching) return;
     for (const [index, verdict] of verdicts.entries()) if (!verdict.cached) await this.#cache.put(keys[index]!, verdict);
   }
@@ -124,15 +124,15 @@ export class Checks {
   }
 
   /** Checks a tree with its own dependencies. No checkout is made if all verdicts are cached. */
-  async measure(of: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
+  async measure(target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
     const { wants = () => true } = request;
-    const conditions = await this.#conditions(of, io);
+    const conditions = await this.#conditions(target, io);
     const detections = textCache(this.options.places.verdicts);
     const detectionKey = verdictKey([conditions, 'checks of the tree', JSON.stringify(request.checks)]);
     const lookUp = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
       const wanted = checks.filter(wants);
-      const keys = wanted.map((check) => keyOf(conditions, check));
-      const kept = request.again === true ? wanted.map(() => null) : await this.kept(keys, wanted);
+      const keys = wanted.map((check) => checkCacheKey(conditions, check));
+      const kept = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
       return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: kept[index]! })) };
     };
     let plan: Plan | null = null;
@@ -140,36 +140,36 @@ export class Checks {
       const known = await detections.get(detectionKey);
       if (known !== null) plan = await lookUp(JSON.parse(known) as work.CheckSpec[]);
     } else plan = await lookUp(request.checks);
-    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return measured(plan, new Map());
+    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map());
 
     // Detect checks in the checkout that is needed anyway, before dependencies and setup add files to it.
     const detect = async (directory: string): Promise<void> => {
       if (plan !== null) return;
-      const checks = await checksOfTree(request.checks, await treeOnDisk(directory), of.repository, this.env);
+      const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this.env);
       await detections.put(detectionKey, JSON.stringify(checks));
       plan = await lookUp(checks);
     };
-    const job = async (checkout: Checkout, options: RunCheck, ready: Ready): Promise<Measured> => {
+    const job = async (checkout: Checkout, options: RunCheckOptions, ready: CheckoutStatus): Promise<Measured> => {
       const { checks, rows } = plan!;
       if (ready.problem !== null) return { checks, results: [], problem: ready.problem };
       const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
       const last = checks.findLastIndex((check) => missing.has(check));
       const needed = checks.slice(0, last + 1).filter((check) => missing.has(check) || mayBuild(check.command));
       const verdicts = await runAll(needed, checkout, options, ready);
-      return measured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])));
+      return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])));
     };
-    return this.#alone(request.serial, () => this.within(of, 'candidate', io, job, detect));
+    return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
   }
 
   /** Runs all checks in order in one fresh checkout. Falls back to the user's packages if the tree's own cannot be installed. */
-  async fresh(
-    of: TreeOfRun,
+  async runFresh(
+    target: TreeOfRun,
     checks: readonly work.CheckSpec[],
     label: string,
     io: ActivityIo,
     onVerdict?: OnVerdict,
   ): Promise<RunChecks> {
-    return this.within(of, label, io, async (checkout, options, ready) => ({
+    return this.withCheckout(target, label, io, async (checkout, options, ready) => ({
       verdicts: await runAll(checks, checkout, options, ready, onVerdict),
       notes: ready.problem === null ? ready.notes : [...ready.notes, ready.problem.detail],
       problem: ready.problem,
@@ -180,45 +180,45 @@ export class Checks {
    * Runs a job in a fresh, fully prepared checkout, and then releases it. `inspect` is called first, while it has only the
    * tracked files.
    */
-  async within<T>(
-    of: TreeOfRun,
+  async withCheckout<T>(
+    target: TreeOfRun,
     label: string,
     io: ActivityIo,
-    job: (checkout: Checkout, options: RunCheck, ready: Ready) => Promise<T>,
+    job: (checkout: Checkout, options: RunCheckOptions, ready: CheckoutStatus) => Promise<T>,
     inspect?: (directory: string) => Promise<void>,
   ): Promise<T> {
     const { places, passEnv = [] } = this.options;
     const name = createHash('sha256')
-      .update([of.repository, of.run, io.idempotencyKey, label].join('\0'))
+      .update([target.repository, target.run, io.idempotencyKey, label].join('\0'))
       .digest('hex')
       .slice(0, 12);
-    const home = join(places.workspaces(of.run), 'checks', name);
+    const checkoutParent = join(places.workspaces(target.run), 'checks', name);
     // Keep the path short, because tools create sockets in TMPDIR and socket paths are limited to 107 bytes.
     const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
     try {
-      await clear(places, home, temp); // remove leftovers of a crashed try with the same key
-      mkdirSync(home, { recursive: true });
+      await clear(places, checkoutParent, temp); // remove leftovers of a crashed try with the same key
+      mkdirSync(checkoutParent, { recursive: true });
       mkdirSync(temp, { recursive: true, mode: 0o700 });
-      const directory = join(realpathSync.native(home), 'tree');
-      await this.options.checkout(of.tree, directory, io);
+      const directory = join(realpathSync.native(checkoutParent), 'tree');
+      await this.options.checkout(target.tree, directory, io);
       await inspect?.(directory);
-      const running = { exec: io.exec, signal: io.signal, sandbox: of.sandbox, env: this.env, passEnv };
+      const running = { exec: io.exec, signal: io.signal, sandbox: target.sandbox, env: this.env, passEnv };
       const dependencies = await provideDependencies({
         ...running,
         clone: directory,
-        repository: of.repository,
+        repository: target.repository,
         prepared: places.prepared,
-        online: of.installOnline === true,
-        setup: of.setup,
+        online: target.installOnline === true,
+        setup: target.setup,
       });
-      await copyGrantedFiles(of.repository, directory, this.options.access);
-      const checkout: Checkout = { directory, source: of.repository, temp, dependencies };
-      const options: RunCheck = { ...running, blobs: io.blobs };
-      const failed = of.setup === null ? null : await setUp(of.setup, checkout, options);
+      await copyGrantedFiles(target.repository, directory, this.options.access);
+      const checkout: Checkout = { directory, source: target.repository, temp, dependencies };
+      const options: RunCheckOptions = { ...running, blobs: io.blobs };
+      const failed = target.setup === null ? null : await setUp(target.setup, checkout, options);
       return await job(checkout, options, { failed, notes: dependencies.notes, problem: dependencies.problem });
     } finally {
-      releaseCheckout(join(home, 'tree'));
-      await clear(places, home, temp);
+      releaseCheckout(join(checkoutParent, 'tree'));
+      await clear(places, checkoutParent, temp);
     }
   }
 
@@ -228,7 +228,7 @@ export class Checks {
   }
 
   /** Hashes everything that a verdict depends on, apart from the check itself. */
-  async #conditions(of: TreeOfRun, io: ActivityIo): Promise<string> {
+  async #conditions(target: TreeOfRun, io: ActivityIo): Promise<string> {
     const passed = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
     // Cache only success, so that an interrupted query is repeated.
     this.#node ??= this.#nodeVersion(io).catch((error: unknown) => {
@@ -236,27 +236,27 @@ export class Checks {
       throw error;
     });
     return verdictKey([
-      of.tree,
-      of.setup,
+      target.tree,
+      target.setup,
       await this.#node,
       `${process.platform} ${process.arch}`,
-      of.sandbox,
+      target.sandbox,
       userPath(this.env),
       passed,
       ...toolchainSettings(this.env),
-      await dependencyStamp(of.repository, this.env),
+      await dependencyStamp(target.repository, this.env),
       JSON.stringify(this.options.access ?? null),
-      await grantedFilesStamp(of.repository, this.options.access),
+      await grantedFilesStamp(target.repository, this.options.access),
     ]);
   }
 
   /** If `serial` is set, runs jobs one at a time, for checks that would conflict on ports or databases. */
-  async #alone<T>(serial: boolean, job: () => Promise<T>): Promise<T> {
+  async #serialized<T>(serial: boolean, job: () => Promise<T>): Promise<T> {
     if (!serial) return job();
-    const before = this.#turn;
-    const mine = before.then(job, job);
-    this.#turn = mine.catch(() => undefined);
-    return mine;
+    const before = this.#queue;
+    const queued = before.then(job, job);
+    this.#queue = queued.catch(() => undefined);
+    return queued;
   }
 
   async #nodeVersion(io: ActivityIo): Promise<string> {
@@ -277,11 +277,11 @@ interface Plan {
   readonly rows: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict | null }[];
 }
 
-function measured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>): Measured {
+function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>): Measured {
   return { checks, results: rows.map((row) => ({ ...row, verdict: row.verdict ?? fresh.get(row.spec)! })), problem: null };
 }
 
-function keyOf(conditions: string, check: work.CheckSpec): string {
+function checkCacheKey(conditions: string, check: work.CheckSpec): string {
   const { command, directory, kind, junit = null, sarif = null, sarifLevel = null } = check;
   return verdictKey([conditions, command, directory, kind, junit, sarif, sarifLevel]);
 }
@@ -290,8 +290,8 @@ function keyOf(conditions: string, check: work.CheckSpec): string {
 async function runAll(
   checks: readonly work.CheckSpec[],
   checkout: Checkout,
-  options: RunCheck,
-  { failed }: Ready,
+  options: RunCheckOptions,
+  { failed }: CheckoutStatus,
   onVerdict?: OnVerdict,
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
@@ -299,7 +299,7 @@ async function runAll(
     if (options.signal.aborted) break;
     const verdict = failed === null ? await runCheck(check, checkout, options) : { ...failed, check: check.name };
     verdicts.push(verdict);
-    onVerdict?.(summary(verdict), verdict);
+    onVerdict?.(summarizeVerdict(verdict), verdict);
   }
   if (options.signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
   return verdicts;
@@ -311,11 +311,11 @@ async function clear({ trash }: Places, ...directories: readonly string[]): Prom
 }
 
 /** Runs the user's `setup:` command. Returns null on success, or else the verdict that every check gets. */
-async function setUp(line: string, checkout: Checkout, options: RunCheck): Promise<Omit<work.CheckVerdict, 'check'> | null> {
-  const result = await start(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
+async function setUp(line: string, checkout: Checkout, options: RunCheckOptions): Promise<Omit<work.CheckVerdict, 'check'> | null> {
+  const result = await runInCheckout(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
   if (result.ended === 'exit' && result.exitCode === 0) return null;
-  const said = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();
+  const output = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();
   const how =
     result.ended === 'exit' ? `exit code ${result.exitCode}` : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
-  return notRun(`setup failed (${how}): ${line}`, said, result.durationMs);
+  return notRunVerdict(`setup failed (${how}): ${line}`, output, result.durationMs);
 }

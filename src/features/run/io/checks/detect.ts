@@ -8,11 +8,11 @@ import { delimiter, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { versionFiles } from '../../adapters/environment/ignored.ts';
 import { packagesToBuild } from './built-packages.ts';
-import { addFurtherChecks, NotRun } from './further-checks.ts';
-import { installCommand, type PackageManager, packageManagerOf, packagesOf, withoutDependencies } from './packages.ts';
-import { at, goModules, label, projects } from './projects.ts';
+import { addFurtherChecks, SkippedChecks } from './further-checks.ts';
+import { installCommand, type PackageManager, detectPackageManager, findJsPackages, findUninstalledPackage } from './packages.ts';
+import { pathInDirectory, goModules, checkLabel, projectRoots } from './projects.ts';
 import { hasReporters, scriptChecks } from './script-checks.ts';
-import { kindOf } from './script.ts';
+import { classifyCommand } from './script.ts';
 import { INSTALL, onPath, type Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
@@ -70,7 +70,7 @@ export async function detectChecks(
   const notes: string[] = [];
   const unavailable: Unavailable[] = [];
   const checks: work.CheckSpec[] = [];
-  const notRun = new NotRun();
+  const notRun = new SkippedChecks();
   const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
     if (check.command.length > COMMAND_MAX) {
       unavailable.push({
@@ -90,15 +90,15 @@ export async function detectChecks(
     for (let n = 2; checks.some((other) => other.name === name); n += 1) name = `${check.name.slice(0, NAME_MAX - 6)} (${n})`;
     checks.push({ ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });
   };
-  const need = async (tool: string, check: string): Promise<boolean> => {
+  const requireTool = async (tool: string, check: string): Promise<boolean> => {
     if (await onPath(tool, path)) return true;
     if (!unavailable.some((other) => other.check === check && other.cause.startsWith(`${tool} `)))
       unavailable.push({ check, cause: `${tool} is not on PATH`, todo: INSTALL[tool] ?? `install ${tool}` });
     return false;
   };
 
-  const packages = await packagesOf(tree, files, notes);
-  const packageManager = packages.length === 0 ? null : await packageManagerOf(packages[0]!, files, path, notes);
+  const packages = await findJsPackages(tree, files, notes);
+  const packageManager = packages.length === 0 ? null : await detectPackageManager(packages[0]!, files, path, notes);
   if (packageManager !== null && !packageManager.found)
     unavailable.push({
       check: packageManager.name,
@@ -106,12 +106,12 @@ export async function detectChecks(
       todo: installCommand(packageManager),
     });
   if (packageManager !== null && config.setup === undefined) {
-    const bare = await withoutDependencies(top, packages, files);
-    if (bare !== null)
+    const uninstalled = await findUninstalledPackage(top, packages, files);
+    if (uninstalled !== null)
       unavailable.push({
         check: 'dependencies',
-        cause: `${bare === '' ? '' : `${bare}: `}dependencies are declared but not installed (no node_modules)`,
-        todo: `${bare === '' ? '' : `cd ${bare} && `}${packageManager.name} ${packageManager.name === 'npm' && files.has(at(bare, 'package-lock.json')) ? 'ci' : 'install'}`,
+        cause: `${uninstalled === '' ? '' : `${uninstalled}: `}dependencies are declared but not installed (no node_modules)`,
+        todo: `${uninstalled === '' ? '' : `cd ${uninstalled} && `}${packageManager.name} ${packageManager.name === 'npm' && files.has(pathInDirectory(uninstalled, 'package-lock.json')) ? 'ci' : 'install'}`,
       });
   }
 
@@ -124,7 +124,7 @@ export async function detectChecks(
         name: check.name ?? check.run,
         command: check.run,
         directory,
-        kind: check.kind ?? reported ?? kindOf(check.run, check.name ?? purposeOf(check.run)),
+        kind: check.kind ?? reported ?? classifyCommand(check.run, check.name ?? guessPurpose(check.run)),
         source: check.source ?? 'skein.yaml checks',
         ...(check.junit === undefined ? {} : { junit: check.junit }),
         ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
@@ -146,7 +146,7 @@ export async function detectChecks(
             unavailable,
             notes,
           );
-    for (const directory of projects(files, [
+    for (const directory of projectRoots(files, [
       'pytest.ini',
       'pyproject.toml',
       'setup.cfg',
@@ -162,22 +162,22 @@ export async function detectChecks(
     )
       await pythonChecks('');
     for (const directory of goModules(files))
-      if (await need('go', 'go test ./...'))
+      if (await requireTool('go', 'go test ./...'))
         add({
-          name: label(directory, 'go test ./...'),
+          name: checkLabel(directory, 'go test ./...'),
           command: 'go test -v ./...',
           directory,
           kind: 'tests',
-          source: at(directory, 'go.mod'),
+          source: pathInDirectory(directory, 'go.mod'),
         });
-    for (const directory of projects(files, ['Cargo.toml']))
-      if (await need('cargo', 'cargo test'))
+    for (const directory of projectRoots(files, ['Cargo.toml']))
+      if (await requireTool('cargo', 'cargo test'))
         add({
-          name: label(directory, 'cargo test'),
+          name: checkLabel(directory, 'cargo test'),
           command: 'cargo test --workspace --no-fail-fast',
           directory,
           kind: 'tests',
-          source: at(directory, 'Cargo.toml'),
+          source: pathInDirectory(directory, 'Cargo.toml'),
         });
     await javaChecks();
     await targetChecks();
@@ -190,7 +190,7 @@ export async function detectChecks(
       add,
       addScript: (one, script) => scripts?.add(one, script, true),
       runs: (one, script) => scripts?.runs(one, script) ?? false,
-      nameOf: (one, script) => label(one.directory, `${packageManager?.name} run ${script}`),
+      nameOf: (one, script) => checkLabel(one.directory, `${packageManager?.name} run ${script}`),
       isInstalled: (tool, directory) => onPath(tool, pathIn(directory, ['node_modules/.bin', '.venv/bin', 'venv/bin'])),
     });
     notes.push(...notRun.notes());
@@ -205,24 +205,24 @@ export async function detectChecks(
   }
 
   async function javaChecks(): Promise<void> {
-    const maven = projects(files, ['pom.xml']);
+    const maven = projectRoots(files, ['pom.xml']);
     for (const directory of maven) {
       // Use the wrapper only if it has already downloaded Maven, which it would otherwise try to do.
-      const isWrapped = files.has(at(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
-      const name = label(directory, 'mvn test');
-      if (isWrapped || (await need('mvn', name)))
+      const isWrapped = files.has(pathInDirectory(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
+      const name = checkLabel(directory, 'mvn test');
+      if (isWrapped || (await requireTool('mvn', name)))
         add({
           name,
           command: `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`,
           directory,
           kind: 'tests',
-          source: at(directory, 'pom.xml'),
+          source: pathInDirectory(directory, 'pom.xml'),
         });
     }
-    for (const directory of projects(files, ['build.gradle', 'build.gradle.kts']))
+    for (const directory of projectRoots(files, ['build.gradle', 'build.gradle.kts']))
       if (!maven.includes(directory))
         notRun.add(
-          label(directory, `${files.has(at(directory, 'gradlew')) ? './gradlew' : 'gradle'} --offline test`),
+          checkLabel(directory, `${files.has(pathInDirectory(directory, 'gradlew')) ? './gradlew' : 'gradle'} --offline test`),
           'Gradle is not detected',
         );
   }
@@ -230,22 +230,22 @@ export async function detectChecks(
   async function pythonChecks(directory: string): Promise<void> {
     const below = [...files].filter((file) => directory === '' || file.startsWith(`${directory}/`));
     const hasTests = below.some((file) => /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/.test(file));
-    const asked =
-      files.has(at(directory, 'pytest.ini')) ||
-      /^\[tool\.pytest/m.test((await tree.readFile(at(directory, 'pyproject.toml'))) ?? '') ||
-      /^\[tool:pytest\]/m.test((await tree.readFile(at(directory, 'setup.cfg'))) ?? '') ||
-      /^\[pytest\]/m.test((await tree.readFile(at(directory, 'tox.ini'))) ?? '');
-    if (!hasTests && !asked) return;
+    const isConfigured =
+      files.has(pathInDirectory(directory, 'pytest.ini')) ||
+      /^\[tool\.pytest/m.test((await tree.readFile(pathInDirectory(directory, 'pyproject.toml'))) ?? '') ||
+      /^\[tool:pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'setup.cfg'))) ?? '') ||
+      /^\[pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'tox.ini'))) ?? '');
+    if (!hasTests && !isConfigured) return;
     if (!(await onPath('pytest', pathIn(directory, ['.venv/bin', 'venv/bin'])))) {
-      await need('pytest', label(directory, 'pytest'));
+      await requireTool('pytest', checkLabel(directory, 'pytest'));
       return;
     }
     add({
-      name: label(directory, 'pytest'),
+      name: checkLabel(directory, 'pytest'),
       command: 'pytest',
       directory,
       kind: 'tests',
-      source: asked ? 'pytest settings' : 'test_*.py',
+      source: isConfigured ? 'pytest settings' : 'test_*.py',
     });
   }
 
@@ -270,7 +270,7 @@ export async function detectChecks(
         const kind = target === 'lint' ? 'findings' : 'tests';
         const covered = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
         if (covered.length > 0) notRun.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
-        else if (await need(tool, `${tool} ${target}`))
+        else if (await requireTool(tool, `${tool} ${target}`))
           add({ name: `${tool} ${target}`, command: `${tool} ${target}`, directory: '', kind, source: file });
       }
     }
@@ -281,6 +281,6 @@ export async function detectChecks(
  * Guesses the purpose of an unnamed command. `npm run lint` and `make typecheck` print findings, and anything else is treated as
  * tests.
  */
-function purposeOf(command: string): string {
+function guessPurpose(command: string): string {
   return /lint|type-?check/i.test(command) && !/test|spec/i.test(command) ? 'lint' : 'test';
 }

@@ -6,7 +6,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { readTree } from '../../adapters/repository/read-tree.ts';
 import type { Checks } from './checker.ts';
-import { checksOfTree } from './redetect.ts';
+import { redetectChecks } from './redetect.ts';
 
 /** Returns none if the tree before the change already had detectable checks, since the user must then have disabled them. */
 export async function firstChecks(checks: Checks, payload: work.CheckPayload, io: ActivityIo): Promise<work.CheckSpec[]> {
@@ -15,7 +15,7 @@ export async function firstChecks(checks: Checks, payload: work.CheckPayload, io
   const detected = async (tree: string): Promise<work.CheckSpec[]> => {
     const read = await readTree(io, repository, tree);
     const hasTests = read.treeFiles.some((path) => /(?:test|spec)[^]*\.(?!md$)\w+$|\.rs$/i.test(path));
-    return hasTests ? checksOfTree([], read, repository, checks.env) : [];
+    return hasTests ? redetectChecks([], read, repository, checks.env) : [];
   };
   const found = await detected(payload.tree);
   return found.length > 0 && (await detected(single.parent)).length === 0 ? found : [];

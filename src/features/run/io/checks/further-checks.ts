@@ -5,7 +5,7 @@
 import { posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { taskCommands } from './project-tasks.ts';
-import { ASKS_REGISTRY, expand, kindOf, program, splitChain, WRITER, writesFiles } from './script.ts';
+import { QUERIES_REGISTRY, expandScript, classifyCommand, programArgs, splitChain, NON_CHECK_SCRIPT, writesFiles } from './script.ts';
 import type { Tree } from './tree.ts';
 import { type Step, workflowSteps } from './workflows.ts';
 
@@ -16,13 +16,13 @@ interface Scripts {
 }
 
 /** The state and callbacks of a detection in progress (see detect.ts). */
-export interface Detecting<P extends Scripts> {
+export interface DetectionContext<P extends Scripts> {
   readonly tree: Tree;
   readonly packages: readonly P[];
   /** The checks found so far. `add` and `addScript` extend the list. */
   readonly checks: readonly work.CheckSpec[];
   readonly notes: string[];
-  readonly notRun: NotRun;
+  readonly notRun: SkippedChecks;
   add(check: Omit<work.CheckSpec, 'timeout'>): void;
   addScript(one: P, script: string): void;
   /** Returns a display name such as `npm run lint`, prefixed with the package's directory. */
@@ -37,7 +37,7 @@ const SHOWN_MAX = 100;
 const ALREADY_TESTED = 'another check runs the tests';
 
 /** Collects the commands that look like checks but are not run, with the reasons. */
-export class NotRun {
+export class SkippedChecks {
   readonly #reasons = new Map<string, string>();
 
   add(name: string, reason: string): void {
@@ -47,7 +47,7 @@ export class NotRun {
   /** Returns one note per reason, followed by a hint on how to enable the commands. */
   notes(): string[] {
     const notes = [...new Set(this.#reasons.values())].map((reason) => {
-      const names = [...this.#reasons].flatMap(([name, its]) => (its === reason ? [name] : []));
+      const names = [...this.#reasons].flatMap(([name, ownReason]) => (ownReason === reason ? [name] : []));
       const shown = names.slice(0, NAMED_MAX).map((name) => (name.length > SHOWN_MAX ? `${name.slice(0, SHOWN_MAX)}…` : name));
       return `not run (${reason}): ${shown.join('; ')}${names.length > NAMED_MAX ? `; and ${names.length - NAMED_MAX} more` : ''}`;
     });
@@ -57,27 +57,27 @@ export class NotRun {
   }
 }
 
-export async function addFurtherChecks<P extends Scripts>(detecting: Detecting<P>): Promise<void> {
-  const steps = await workflowSteps(detecting.tree, detecting.notes);
+export async function addFurtherChecks<P extends Scripts>(context: DetectionContext<P>): Promise<void> {
+  const steps = await workflowSteps(context.tree, context.notes);
   // Add scripts before workflow commands, so that a workflow affects which scripts run but not their names.
-  for (const one of detecting.packages) {
+  for (const one of context.packages) {
     const inCi = new Set(
-      steps.flatMap((step) => (step.directory === one.directory && step.obstacle === '' ? scriptOf(step, one) : [])),
+      steps.flatMap((step) => (step.directory === one.directory && step.obstacle === '' ? invokedScript(step, one) : [])),
     );
     // Consider scripts that call others last, so that each called script becomes a check under its own name.
-    const size = (script: string): number => expand(script, one.scripts, one.directory).parts.length;
-    const candidates = Object.keys(one.scripts).filter((script) => inCi.has(script) || purposeOf(script) !== null);
+    const size = (script: string): number => expandScript(script, one.scripts, one.directory).parts.length;
+    const candidates = Object.keys(one.scripts).filter((script) => inCi.has(script) || purposeFromName(script) !== null);
     for (const script of candidates.toSorted((a, b) => size(a) - size(b)))
-      considerScript(detecting, one, script, inCi.has(script));
+      considerScript(context, one, script, inCi.has(script));
   }
   const seen = new Set<string>();
   for (const step of steps.toSorted((a, b) => Number(a.obstacle !== '') - Number(b.obstacle !== ''))) {
-    const one = detecting.packages.find(({ directory }) => directory === step.directory);
-    if (one !== undefined && scriptOf(step, one).length > 0) continue;
-    const bare = unwrapped(step.command);
-    for (const command of ((await taskCommands(bare, step.directory, detecting.tree)) ?? [bare]).map(unwrapped)) {
+    const one = context.packages.find(({ directory }) => directory === step.directory);
+    if (one !== undefined && invokedScript(step, one).length > 0) continue;
+    const bare = withoutLauncher(step.command);
+    for (const command of ((await taskCommands(bare, step.directory, context.tree)) ?? [bare]).map(withoutLauncher)) {
       const key = `${step.directory}\0${command}`;
-      if (!seen.has(key)) await considerCommand(detecting, { ...step, command });
+      if (!seen.has(key)) await considerCommand(context, { ...step, command });
       seen.add(key);
     }
   }
@@ -89,14 +89,14 @@ type Purpose = 'types' | 'lint' | 'tests';
 
 const NOT_A_CHECK =
   /(?:^|[:_./-])(?:fix|write|update|watch|dev|debug|ui|open|serve|gen|generate|build|clean|setup|install|staged|report|bench|deploy|publish|release|upload)(?:$|[:_./-])/i;
-const NEEDS_MORE = /e2e|integration|browser|playwright|cypress|smoke|live|docker|acceptance/i;
-const LEAVES_MACHINE =
+const NEEDS_SERVICE = /e2e|integration|browser|playwright|cypress|smoke|live|docker|acceptance/i;
+const NEEDS_NETWORK =
   /\b(?:curl|wget|ssh|scp|rsync|docker|podman|kubectl|helm|terraform|sudo|apt(?:-get)?|brew|gh|aws|gcloud|twine|codecov|coveralls|semantic-release|deploy|publish|dlx|uvx|pipx|rustup)\b|\b(?:npm|pnpm|yarn|bun|pip3?|go|cargo|gem|bundle|poetry|uv) (?:install|ci|i|add|get|sync)\b|\bgit (?:push|fetch|pull|clone)\b|\S@latest\b/;
 
 /** Infers a script's purpose from the words in its name: `test:types` checks types, and `test:lint` lints. */
-function purposeOf(name: string): Purpose | null {
+function purposeFromName(name: string): Purpose | null {
   const has = (words: string): boolean => new RegExp(`(?:^|[:_./-])(?:${words})(?:$|[:_./-])`, 'i').test(name);
-  if (NOT_A_CHECK.test(name) || WRITER.test(name)) return null;
+  if (NOT_A_CHECK.test(name) || NON_CHECK_SCRIPT.test(name)) return null;
   if (
     has('typecheck|type-check|tsd|mypy') ||
     (has('types?|typings?|typescript|tsc|dts') && has('tests?|check|lint|ci|verify|validate'))
@@ -106,7 +106,7 @@ function purposeOf(name: string): Purpose | null {
   return has('tests?|specs?|unit|e2e') ? 'tests' : has('check|verify|validate') ? 'lint' : null;
 }
 
-function scriptOf({ command }: Step, { scripts }: Scripts): string[] {
+function invokedScript({ command }: Step, { scripts }: Scripts): string[] {
   const name =
     /^(?:(?:npm|pnpm|yarn|bun) (?:run(?:-script)? )?|node --run )(?:-s |--silent |--if-present )?([\w:./-]+)(?: --if-present)?$/.exec(
       command,
@@ -114,38 +114,38 @@ function scriptOf({ command }: Step, { scripts }: Scripts): string[] {
   return name !== undefined && Object.hasOwn(scripts, name) && !/^\w+ (?:ci|install|publish|pack)$/.test(command) ? [name] : [];
 }
 
-function considerScript<P extends Scripts>(detecting: Detecting<P>, one: P, script: string, isInCi: boolean): void {
-  if (detecting.runs(one, script)) return;
-  const commands = expand(script, one.scripts, one.directory).parts.map(({ command }) => command);
+function considerScript<P extends Scripts>(context: DetectionContext<P>, one: P, script: string, isInCi: boolean): void {
+  if (context.runs(one, script)) return;
+  const commands = expandScript(script, one.scripts, one.directory).parts.map(({ command }) => command);
   const areLinters = commands.length > 0 && commands.every(isLinter);
-  const purpose = purposeOf(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
+  const purpose = purposeFromName(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
   // In a workspace, the root's scripts are assumed to cover the members.
-  const root = detecting.packages.find(({ directory }) => directory === '');
+  const root = context.packages.find(({ directory }) => directory === '');
   if (purpose === null || (one.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
   const hasUsual = (kind: string): boolean =>
-    detecting.checks.some(
+    context.checks.some(
       (check) =>
         check.kind === kind &&
         /package\.json scripts\.(?:test|check|lint)$/.test(check.source) &&
         (check.directory === one.directory || one === root),
     );
   let reason = '';
-  if (commands.length === 0 && !ASKS_REGISTRY.test(one.scripts[script]!)) reason = 'writes files';
-  else if (commands.length === 0 || commands.some((command) => LEAVES_MACHINE.test(command))) reason = 'needs the network';
+  if (commands.length === 0 && !QUERIES_REGISTRY.test(one.scripts[script]!)) reason = 'writes files';
+  else if (commands.length === 0 || commands.some((command) => NEEDS_NETWORK.test(command))) reason = 'needs the network';
   else if (purpose === 'build') reason = 'only builds';
-  else if (NEEDS_MORE.test(script)) reason = 'may need a browser or a service';
+  else if (NEEDS_SERVICE.test(script)) reason = 'may need a browser or a service';
   else if (purpose === 'tests' && !areLinters) {
     const isTested =
       hasUsual('tests') ||
       (!isInCi &&
-        detecting.checks.some(
+        context.checks.some(
           ({ kind, source }) => kind === 'tests' && source.startsWith(posix.join(one.directory, 'package.json')),
         ));
     if (isTested) reason = ALREADY_TESTED;
     else if (!isInCi && !/^(?:tests?[:_-])?(?:unit|specs?|ci|run)$/.test(script)) reason = 'no CI workflow runs it';
   } else if (!isInCi && purpose !== 'types' && (!areLinters || hasUsual('findings'))) reason = 'no CI workflow runs it';
-  if (reason === '') detecting.addScript(one, script);
-  else detecting.notRun.add(detecting.nameOf(one, script), reason);
+  if (reason === '') context.addScript(one, script);
+  else context.notRun.add(context.nameOf(one, script), reason);
 }
 
 // ---- commands of workflows --------------------------------------------------------------------------------------------
@@ -158,10 +158,10 @@ const TEST_RUNNER =
 /** These tools install their own dependencies, so they need the network. */
 const INSTALLS_ITSELF = /^(?:tox|nox|pre-commit)(?: |$)/;
 
-const isLinter = (command: string): boolean => LINTER.test(program(command).join(' ')) && !writesFiles(command);
+const isLinter = (command: string): boolean => LINTER.test(programArgs(command).join(' ')) && !writesFiles(command);
 
 /** Strips launchers such as `uv run`, which would install packages. Checks find the user's environment on PATH instead. */
-function unwrapped(command: string): string {
+function withoutLauncher(command: string): string {
   return command
     .replace(
       /^(?:(?:uv|poetry|pdm|pipenv) run|npx|(?:npm|pnpm|yarn) exec)(?: +(?:--(?:python|group|only-group|extra|with|package|resolution)[ =]\S+|-[\w=-]*))* +/,
@@ -172,43 +172,43 @@ function unwrapped(command: string): string {
     );
 }
 
-async function considerCommand<P extends Scripts>(detecting: Detecting<P>, step: Step): Promise<void> {
+async function considerCommand<P extends Scripts>(context: DetectionContext<P>, step: Step): Promise<void> {
   const { command, directory } = step;
-  const argv = program(command);
+  const argv = programArgs(command);
   const line = argv.join(' ').replace(/^cargo \+\S+/, 'cargo');
-  const wrapped = await wrappedScript(argv, directory, detecting.tree);
-  const isTests = wrapped === null ? kindOf(command, '') === 'tests' || TEST_RUNNER.test(line) : wrapped.purpose === 'tests';
-  if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !ASKS_REGISTRY.test(line))
+  const wrapped = await wrappedScript(argv, directory, context.tree);
+  const isTests = wrapped === null ? classifyCommand(command, '') === 'tests' || TEST_RUNNER.test(line) : wrapped.purpose === 'tests';
+  if (!isTests && wrapped === null && !LINTER.test(line) && !line.startsWith('pre-commit run') && !QUERIES_REGISTRY.test(line))
     return;
-  const here = detecting.checks.filter((check) => check.directory === directory);
+  const sameDirectory = context.checks.filter((check) => check.directory === directory);
   // Treat commands as the same if they differ only in reporting and similar options.
-  const essence = (text: string): string =>
+  const normalized = (text: string): string =>
     text.replaceAll(/ (?:-v+|-q|-B|--(?:verbose|workspace|no-fail-fast|batch-mode|offline|fail-at-end))(?= |$)/g, '');
-  if (here.some((check) => essence(check.command) === essence(command))) return;
+  if (sameDirectory.some((check) => normalized(check.command) === normalized(command))) return;
   const name = directory === '' ? command : `${directory}: ${command}`;
   const tool = (text: string): string =>
-    /^(?:(?:cargo|go|ruff|make|just|(?:ba)?sh) )?\S+/.exec(program(text).join(' '))?.[0] ?? '';
+    /^(?:(?:cargo|go|ruff|make|just|(?:ba)?sh) )?\S+/.exec(programArgs(text).join(' '))?.[0] ?? '';
   const needed = /^cargo (clippy|fmt)/.exec(line)?.[0].replace(' ', '-') ?? argv[0]!;
   let reason = step.obstacle;
   if (
     isTests &&
-    detecting.checks.some(
+    context.checks.some(
       (check) => check.kind === 'tests' && (check.directory === directory || check.directory === '' || directory === ''),
     )
   )
     reason = ALREADY_TESTED;
   else if (/[$`]|\{[a-z{]/.test(command) || splitChain(command)?.length !== 1) reason ||= "depends on CI's shell or variables";
-  else if (ASKS_REGISTRY.test(line) || INSTALLS_ITSELF.test(line) || LEAVES_MACHINE.test(`${command}\n${wrapped?.text ?? ''}`))
+  else if (QUERIES_REGISTRY.test(line) || INSTALLS_ITSELF.test(line) || NEEDS_NETWORK.test(`${command}\n${wrapped?.text ?? ''}`))
     reason ||= 'needs the network';
   else if (writesFiles(command)) reason ||= 'writes files';
   else if (/^cargo \+| -Z| --target[ =]/.test(command)) reason ||= 'needs another toolchain';
-  else if (isTests && NEEDS_MORE.test(command)) reason ||= 'may need a browser or a service';
-  else if (here.some((check) => tool(check.command) === tool(command))) reason ||= 'another check runs the same tool';
-  else if (wrapped?.isFile !== true && !(await detecting.isInstalled(needed, directory))) reason ||= 'not installed';
-  if (reason !== '') detecting.notRun.add(name, reason);
+  else if (isTests && NEEDS_SERVICE.test(command)) reason ||= 'may need a browser or a service';
+  else if (sameDirectory.some((check) => tool(check.command) === tool(command))) reason ||= 'another check runs the same tool';
+  else if (wrapped?.isFile !== true && !(await context.isInstalled(needed, directory))) reason ||= 'not installed';
+  if (reason !== '') context.notRun.add(name, reason);
   // Include the tool in `source`, so that a step that replaces another counts as a new check rather than a regression.
   else
-    detecting.add({
+    context.add({
       name,
       command,
       directory,
@@ -227,7 +227,7 @@ async function wrappedScript(
   const [first = '', second = ''] = argv;
   const isFile = first !== 'make';
   const name = !isFile || /^(?:ba)?sh$/.test(first) ? second : first.includes('/') ? first : '';
-  const purpose = purposeOf(posix.basename(name));
+  const purpose = purposeFromName(posix.basename(name));
   if (purpose === null || (!isFile && argv.length > 2)) return null;
   const text = await tree.readFile(posix.join(directory, isFile ? name : 'Makefile'));
   return text === null ? null : { purpose, isFile, text: isFile ? text : recipes(text, name) };

@@ -13,7 +13,7 @@ export interface Import {
   readonly kind: 'load' | 'lazy' | 'path' | 'type';
 }
 
-export interface ImportsOfFile {
+export interface FileImports {
   readonly imports: readonly Import[];
   /** Whether some specifier is computed at run time. */
   readonly computed: boolean;
@@ -22,12 +22,12 @@ export interface ImportsOfFile {
 /** A larger file is probably data or a bundle, and is not scanned. */
 const FILE_CHARS_MAX = 1024 * 1024;
 
-export function importsOf(text: string): ImportsOfFile {
-  const tokens = codeOf(text);
+export function scanImports(text: string): FileImports {
+  const tokens = codeTokens(text);
   return tokens === null ? { imports: [], computed: true } : importsIn(tokens);
 }
 
-function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
+function importsIn(tokens: readonly Lexeme[]): FileImports {
   const imports: Import[] = [];
   let computed = false;
   /** How far the last search for `from` got. Later searches start there, so no token is scanned twice. */
@@ -47,7 +47,7 @@ function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
     else if (token.text === 'import' && isMark(i + 1, '(')) call(i + 1, 'lazy');
     else if (token.text === 'resolve' && at(i - 2) === 'require' && isMark(i + 1, '(')) literal(i + 2, 'lazy');
     else if (/^(?:join|resolve)$/.test(token.text) && isMark(i + 1, '(') && /^(?:__dirname|dirname)$/.test(at(i + 2)))
-      joined(i + 3);
+      joinCall(i + 3);
     else if ((token.text === 'import' || token.text === 'export') && token.depth === 0) clause(i, token.text);
   }
   return { imports: unique(imports), computed };
@@ -80,19 +80,19 @@ function importsIn(tokens: readonly Lexeme[]): ImportsOfFile {
   }
 
   /** Handles `join(__dirname, '..', 'fixtures', 'x.js')`, a path that is usually passed to a child process. */
-  function joined(from: number): void {
+  function joinCall(from: number): void {
     const parts: string[] = [];
     for (let i = from; isMark(i, ',') && tokens[i + 1]?.kind === 'string'; i += 2) parts.push(at(i + 1));
     if (parts.length > 0) add(`./${parts.join('/').replace(/^\.?\/+/, '')}`, 'path');
   }
 
   /** Handles `import a, { b } from 'x'`, `import 'x'` and `export * from 'x'`. `import x = require('x')` is handled as a call. */
-  function clause(i: number, verb: string): void {
-    if (verb === 'import' && tokens[i + 1]?.kind === 'string') {
+  function clause(i: number, keyword: string): void {
+    if (keyword === 'import' && tokens[i + 1]?.kind === 'string') {
       add(at(i + 1), 'load');
       return;
     }
-    if (verb === 'export' && !isMark(i + 1, '{') && !isMark(i + 1, '*') && at(i + 1) !== 'type') return;
+    if (keyword === 'export' && !isMark(i + 1, '{') && !isMark(i + 1, '*') && at(i + 1) !== 'type') return;
     const type = at(i + 1) === 'type' && at(i + 2) !== 'from' && !isMark(i + 2, ',');
     for (let j = Math.max(i + 1, scanned); j < tokens.length && j < i + 4000; j += 1) {
       scanned = j;
@@ -118,7 +118,7 @@ function unique(imports: readonly Import[]): Import[] {
 }
 
 /** Returns the tokens without comments, or null if the file is too large. */
-function codeOf(text: string): Lexeme[] | null {
+function codeTokens(text: string): Lexeme[] | null {
   if (text.length > FILE_CHARS_MAX) return null;
   try {
     return lex(text).filter(({ kind }) => kind !== 'comment');

@@ -6,8 +6,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { successors } from './redetect.ts';
 import { UNSTABLE_RUNS_MAX } from './retry.ts';
 import { type Diagnosis, isSetAside, withoutResult } from './unusable.ts';
-import { differences, testsIn, type Verdict } from './verdicts.ts';
-import type { Described } from './verdicts.ts';
+import { verdictDifferences, testsInState, type Verdict } from './verdicts.ts';
+import type { VerdictWithSpec } from './verdicts.ts';
 
 export type LandingRule = (
   baseline: readonly work.CheckVerdict[],
@@ -22,8 +22,8 @@ export type LandingRule = (
  */
 export interface Compared {
   /** `check` is the check's current name, while `spec` keeps the earlier name. */
-  readonly before: Described | null;
-  readonly after: Described | null;
+  readonly before: VerdictWithSpec | null;
+  readonly after: VerdictWithSpec | null;
 }
 
 export interface Outcome {
@@ -40,14 +40,14 @@ export interface Outcome {
  */
 export class Judge {
   readonly unstable: readonly string[];
-  readonly #baseline: readonly Described[];
+  readonly #baseline: readonly VerdictWithSpec[];
   readonly #rule: LandingRule;
-  readonly #before = new Map<string, Described>();
-  readonly #removed: Described[] = [];
+  readonly #before = new Map<string, VerdictWithSpec>();
+  readonly #removed: VerdictWithSpec[] = [];
   readonly #mends: ReadonlySet<string>;
   readonly #unusable: ReadonlySet<string>;
 
-  constructor(payload: work.CheckPayload, baseline: readonly Described[], now: readonly work.CheckSpec[], rule: LandingRule) {
+  constructor(payload: work.CheckPayload, baseline: readonly VerdictWithSpec[], now: readonly work.CheckSpec[], rule: LandingRule) {
     this.#baseline = baseline;
     this.#rule = rule;
     const sinceBaseline = successors(
@@ -79,7 +79,7 @@ export class Judge {
     return before === undefined ? verdict.status !== 'green' : this.#regressions(before, verdict).length > 0;
   }
 
-  async decide(verdicts: readonly Described[], diagnosis: Diagnosis): Promise<Outcome> {
+  async decide(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<Outcome> {
     const violations: work.Violation[] = [];
     const review: work.ReviewReason[] = [];
     const unusable: string[] = [];
@@ -88,12 +88,12 @@ export class Judge {
       const before = this.#before.get(check);
       const wasUnusable = this.#unusable.has(check);
       if (before !== undefined && isSetAside(before) && !wasUnusable && !this.#mends.has(check)) continue;
-      const found = before === undefined ? this.#ofAdded(after) : this.#regressions(before, after);
-      const differs = before === undefined || differences([before], [after]).length > 0;
+      const found = before === undefined ? this.#addedCheckViolations(after) : this.#regressions(before, after);
+      const differs = before === undefined || verdictDifferences([before], [after]).length > 0;
       const isExcused = before?.status === 'green' && found.length === 0;
-      const problem = (wasUnusable || differs) && !isExcused ? await diagnosis.of(after, after.spec) : null;
+      const problem = (wasUnusable || differs) && !isExcused ? await diagnosis.diagnose(after, after.spec) : null;
       const isNew =
-        problem !== null && !wasUnusable && (before === undefined || (await diagnosis.of(before, before.spec)) === null);
+        problem !== null && !wasUnusable && (before === undefined || (await diagnosis.diagnose(before, before.spec)) === null);
       // New tests that need something that the sandbox withholds may pass for the user, so they are not violations.
       const isBlocked = isNew && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
       if (!isBlocked) violations.push(...found);
@@ -121,7 +121,7 @@ export class Judge {
     return { compared, violations, review, unusable };
   }
 
-  #regressions(before: Described, after: Verdict): readonly work.Violation[] {
+  #regressions(before: VerdictWithSpec, after: Verdict): readonly work.Violation[] {
     if (isSetAside(before)) return [];
     // Failures that were hidden by a crash in the baseline are not caused by this change.
     if (after.status === 'red' && withoutResult(before, before.spec) !== null) return [];
@@ -139,21 +139,21 @@ export class Judge {
     return this.#rule([named(before, after.failing)], [named(after, [])], unstable, []);
   }
 
-  #unmended(before: Described | undefined, after: Verdict): readonly work.Violation[] {
+  #unmended(before: VerdictWithSpec | undefined, after: Verdict): readonly work.Violation[] {
     const all = this.#rule(before === undefined ? [] : [before], [after], this.unstable, [after.check]);
     return all.filter(({ rule }) => rule === 'not-mended');
   }
 
   /** Violations of a newly added check. Adding a failing step to a script that passed makes that script fail. */
-  #ofAdded(after: Described): work.Violation[] {
+  #addedCheckViolations(after: VerdictWithSpec): work.Violation[] {
     const steps = this.#baseline.filter(({ spec }) => spec.source === after.spec.source);
     if (after.status === 'green' || steps.length === 0 || steps.some(({ status }) => status !== 'green')) return [];
     return [{ rule: 'green-turned-red', detail: `${after.check}: ${after.cause}` }];
   }
 
-  #onlyNewTestsFail(before: Described | undefined, after: Verdict): boolean {
+  #onlyNewTestsFail(before: VerdictWithSpec | undefined, after: Verdict): boolean {
     if (before === undefined) return true;
-    const passed = testsIn(before, 'pass');
+    const passed = testsInState(before, 'pass');
     return passed.length > 0 && passed.every((test) => after.tests?.[test] === 'pass');
   }
 }

@@ -2,7 +2,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { type Named, reportOf, type TestReport } from './parse/tests.ts';
+import { type NamedResult, buildTestReport, type TestReport } from './parse/tests.ts';
 import { watchFiles } from './written-files.ts';
 
 /** Reports contain every test's output. A larger one would not fit in memory together with its parsed form. */
@@ -26,7 +26,7 @@ export async function watchReports(spec: work.CheckSpec, clone: string): Promise
     const written = await writtenFiles();
     if (written.length === 0) return spec.junit === undefined ? null : { problem: `it wrote no JUnit report at ${spec.junit}` };
     const { readJunit } = await import('./parse/junit.ts');
-    const reports: Named[][] = [];
+    const reports: NamedResult[][] = [];
     for (const path of written) {
       try {
         if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
@@ -35,7 +35,7 @@ export async function watchReports(spec: work.CheckSpec, clone: string): Promise
         return { problem: `its JUnit report ${relative(clone, path)} cannot be read: ${(error as Error).message}` };
       }
     }
-    return reportOf(reports.flat());
+    return buildTestReport(reports.flat());
   };
 }
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { Places } from '../../../../runtime/embedded/places.ts';
 import { readCommit } from '../../adapters/repository/commits.ts';
 import { git, type GitIo, gitOk, type GitOptions, repositoryAt, runtimeDirectory } from '../../adapters/repository/git.ts';
-import { runtimeGitOf } from '../../adapters/repository/names.ts';
+import { runtimeGitPath } from '../../adapters/repository/names.ts';
 
 export interface FileVersion {
   readonly mode: string;
@@ -27,7 +27,7 @@ export interface ChangedFile {
 /** A larger file is not read as text, and can only be included or left out as a whole. Hand-written files are far smaller. */
 const TEXT_BYTES_MAX = 4 * 1024 * 1024;
 
-export class Trees {
+export class TreeEditor {
   readonly #io: GitIo;
   readonly #git: GitOptions;
   readonly #texts = new Map<string, string | null>();
@@ -37,13 +37,13 @@ export class Trees {
     this.#git = options;
   }
 
-  static async open(io: GitIo, places: Places, of: { readonly run: string; readonly repository: string }): Promise<Trees> {
+  static async open(io: GitIo, places: Places, of: { readonly run: string; readonly repository: string }): Promise<TreeEditor> {
     const repository = await repositoryAt(io, of.repository);
-    const runtime = runtimeDirectory(runtimeGitOf(places, of.run), repository);
-    return new Trees(io, { cwd: runtime, gitDir: runtime, objects: repository.objects, config: ['core.fsync=none'] });
+    const runtime = runtimeDirectory(runtimeGitPath(places, of.run), repository);
+    return new TreeEditor(io, { cwd: runtime, gitDir: runtime, objects: repository.objects, config: ['core.fsync=none'] });
   }
 
-  async treeOf(commit: string): Promise<string> {
+  async readTreeId(commit: string): Promise<string> {
     return (await readCommit(this.#io, commit, this.#git)).tree;
   }
 

@@ -2,7 +2,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Buildable, entryPoints } from './built-packages.ts';
-import { at, PACKAGES_MAX } from './projects.ts';
+import { pathInDirectory, PACKAGES_MAX } from './projects.ts';
 import { INSTALL, onPath } from './tools.ts';
 import type { Tree } from './tree.ts';
 
@@ -23,7 +23,7 @@ export interface Package extends Buildable {
 }
 
 /** Returns the root package first, followed by its workspace members and the packages that have their own lock file. */
-export async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: string[]): Promise<Package[]> {
+export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, notes: string[]): Promise<Package[]> {
   const globs: string[] = [];
   const root = await packageAt('', false);
   if (root !== null) {
@@ -56,7 +56,7 @@ export async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: 
   const chosen = others.filter(
     (directory) =>
       isMember(directory) ||
-      LOCKS.some(([file]) => files.has(at(directory, file))) ||
+      LOCKS.some(([file]) => files.has(pathInDirectory(directory, file))) ||
       (root === null && directory.split('/').length <= 2),
   );
   if (chosen.length > PACKAGES_MAX)
@@ -69,7 +69,7 @@ export async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: 
   return found;
 
   async function packageAt(directory: string, member: boolean): Promise<(Package & { workspaces: unknown }) | null> {
-    const text = await tree.readFile(at(directory, 'package.json'));
+    const text = await tree.readFile(pathInDirectory(directory, 'package.json'));
     if (text === null) return null;
     try {
       const value: unknown = JSON.parse(text.replace(/^\uFEFF/, ''));
@@ -85,7 +85,7 @@ export async function packagesOf(tree: Tree, files: ReadonlySet<string>, notes: 
       const identity = { directory, name: isText(value.name) ? value.name : '', entries: entryPoints(value), needs };
       return { ...identity, scripts, needsInstall, packageManager, member, workspaces: value.workspaces };
     } catch (error) {
-      notes.push(`${at(directory, 'package.json')} is not readable: ${(error as Error).message}`);
+      notes.push(`${pathInDirectory(directory, 'package.json')} is not readable: ${(error as Error).message}`);
       return null;
     }
   }
@@ -100,14 +100,14 @@ const LOCKS: readonly (readonly [string, PackageManager['name']])[] = [
   ['npm-shrinkwrap.json', 'npm'],
 ];
 
-export async function packageManagerOf(
+export async function detectPackageManager(
   first: Package,
   files: ReadonlySet<string>,
   path: string,
   notes: string[],
 ): Promise<PackageManager> {
   const named = /^(npm|pnpm|yarn|bun)@([^+\s]+)/.exec(first.packageManager);
-  const locks = LOCKS.filter(([file]) => files.has(at(first.directory, file)));
+  const locks = LOCKS.filter(([file]) => files.has(pathInDirectory(first.directory, file)));
   const name = named === null ? (locks[0]?.[1] ?? 'npm') : (named[1] as PackageManager['name']);
   const different = locks.filter(([, other]) => other !== name);
   if (different.length > 0) notes.push(`${different.map(([file]) => file).join(', ')} does not belong to ${name}, which is used`);
@@ -123,16 +123,16 @@ export function installCommand(manager: PackageManager): string {
 }
 
 /** Returns the first package directory whose dependencies are declared but not installed, or null. */
-export async function withoutDependencies(
+export async function findUninstalledPackage(
   top: string,
   packages: readonly Package[],
   files: ReadonlySet<string>,
 ): Promise<string | null> {
   for (const one of packages.filter((each) => !each.member && each.needsInstall)) {
-    if (files.has(at(one.directory, '.pnp.cjs'))) continue;
-    const there = await stat(join(top, one.directory, 'node_modules')).catch(() => null);
+    if (files.has(pathInDirectory(one.directory, '.pnp.cjs'))) continue;
+    const modules = await stat(join(top, one.directory, 'node_modules')).catch(() => null);
     const pnp = await stat(join(top, one.directory, '.pnp.cjs')).catch(() => null);
-    if (there === null && pnp === null) return one.directory;
+    if (modules === null && pnp === null) return one.directory;
   }
   return null;
 }

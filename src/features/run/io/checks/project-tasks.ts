@@ -5,7 +5,7 @@
 import { posix } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { table } from '../../adapters/environment/install/files.ts';
-import { program } from './script.ts';
+import { programArgs } from './script.ts';
 import type { Tree } from './tree.ts';
 
 /** Limits the number of poe tasks read, and with it the depth of references between them. */
@@ -15,7 +15,7 @@ const STATIC_ENVIRONMENT = /^(?:lint|style|typing|types?|typecheck|mypy|pyright|
 
 /** Returns null if the command does not start a task runner, or names no task that can be read. */
 export async function taskCommands(command: string, directory: string, tree: Tree): Promise<string[] | null> {
-  const [name, ...rest] = program(command);
+  const [name, ...rest] = programArgs(command);
   if (name !== 'tox' && name !== 'poe') return null;
   const tools = await readTools(await tree.readFile(posix.join(directory, 'pyproject.toml')));
   if (name === 'poe') {

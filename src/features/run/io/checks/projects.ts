@@ -4,7 +4,7 @@
 export const PACKAGES_MAX = 64;
 
 /** Returns the project roots: directories that contain one of the files in `names` and are not inside another such directory. */
-export function projects(files: ReadonlySet<string>, names: readonly string[]): string[] {
+export function projectRoots(files: ReadonlySet<string>, names: readonly string[]): string[] {
   const found = [...files]
     .filter(
       (file) =>
@@ -24,7 +24,7 @@ export function projects(files: ReadonlySet<string>, names: readonly string[]): 
  * tests gets its own check.
  */
 export function goModules(files: ReadonlySet<string>): string[] {
-  const tops = projects(files, ['go.mod']);
+  const tops = projectRoots(files, ['go.mod']);
   const side = /(?:^|\/)(?:[._][^/]*|node_modules|vendor|testdata|fixtures?|examples?|bench(?:marks?)?|fuzz|tools|hack)\//;
   const tested = new Set<string>();
   for (const file of files) {
@@ -37,5 +37,5 @@ export function goModules(files: ReadonlySet<string>): string[] {
   return [...new Set([...tops, ...[...tested].toSorted()])];
 }
 
-export const at = (directory: string, file: string): string => (directory === '' ? file : `${directory}/${file}`);
-export const label = (directory: string, name: string): string => (directory === '' ? name : `${directory}: ${name}`);
+export const pathInDirectory = (directory: string, file: string): string => (directory === '' ? file : `${directory}/${file}`);
+export const checkLabel = (directory: string, name: string): string => (directory === '' ? name : `${directory}: ${name}`);

@@ -20,7 +20,7 @@ export function isDetected({ source }: work.CheckSpec): boolean {
 }
 
 /** Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. */
-export async function checksOfTree(
+export async function redetectChecks(
   checks: readonly work.CheckSpec[],
   tree: Tree,
   repository: string,
@@ -46,11 +46,11 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
       else if (entry.name !== '.git') open.push(`${below}${entry.name}/`);
     }
   }
-  const there = new Set(treeFiles);
+  const paths = new Set(treeFiles);
   return {
     treeFiles: treeFiles.toSorted(),
     async readFile(path) {
-      if (!there.has(path)) return null;
+      if (!paths.has(path)) return null;
       const file = await lstat(join(directory, path));
       return file.isFile() && file.size <= TEXT_BYTES_MAX ? readFile(join(directory, path), 'utf8') : null;
     },
@@ -58,7 +58,7 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
 }
 
 /** Matching keys, from strict to loose: the same check, a renamed script, a replaced part of a script, and both. */
-const LIKENESS: readonly ((check: work.CheckSpec) => string)[] = [
+const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
   ({ name, command }) => `${name}\0${command}`,
   ({ command, directory }) => `${command}\0${directory}`,
   ({ name }) => name,
@@ -70,9 +70,9 @@ const LIKENESS: readonly ((check: work.CheckSpec) => string)[] = [
 export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
   const found = new Map<string, work.CheckSpec>();
   const left = [...later];
-  for (const keyOf of LIKENESS)
+  for (const matchKey of MATCH_KEYS)
     for (const check of earlier) {
-      const at = found.has(check.name) ? -1 : left.findIndex((other) => keyOf(other) === keyOf(check));
+      const at = found.has(check.name) ? -1 : left.findIndex((other) => matchKey(other) === matchKey(check));
       if (at >= 0) found.set(check.name, left.splice(at, 1)[0]!);
     }
   return found;

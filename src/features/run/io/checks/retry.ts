@@ -5,9 +5,9 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
-import { testsIn, type Verdict } from './verdicts.ts';
+import { testsInState, type Verdict } from './verdicts.ts';
 
-export interface SteadyRequest extends Request {
+export interface RetryRequest extends Request {
   /** Checks and tests whose results differed between two runs of the baseline. */
   readonly unstable: readonly string[];
   /** Whether this verdict would count against the change. `checks` lists all checks of the tree. */
@@ -28,17 +28,17 @@ export const UNSTABLE_RUNS_MAX = 5;
  * Runs checks with retries. In each verdict, `flaky` lists what failed in one run and passed in another, and `persistent` lists
  * unstable tests that never passed.
  */
-export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRequest, io: ActivityIo): Promise<Measured> {
-  const first = await measureForRun(checks, of, request, io);
+export async function runChecks(checks: Checks, target: TreeOfRun, request: RetryRequest, io: ActivityIo): Promise<Measured> {
+  const first = await measureForRun(checks, target, request, io);
   const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
   const persistentIn = (verdicts: readonly Verdict[]): string[] =>
     neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
   for (let count = 1; count < UNSTABLE_RUNS_MAX; count += 1) {
     const doubtful = new Set(
       [...runs].flatMap(([spec, verdicts]) => {
-        const verdict = combined(verdicts);
+        const verdict = combineRuns(verdicts);
         if (!request.blames(verdict, first.checks)) return persistentIn(verdicts).length > 0 ? [spec] : [];
-        return count <= RETRIES_MAX && mayBeChance(spec, verdict) ? [spec] : [];
+        return count <= RETRIES_MAX && mayBeFlaky(spec, verdict) ? [spec] : [];
       }),
     );
     if (doubtful.size === 0) break;
@@ -48,29 +48,29 @@ export async function runChecks(checks: Checks, of: TreeOfRun, request: SteadyRe
       serial: request.serial,
       again: true,
     };
-    for (const { spec, verdict } of (await checks.measure(of, again, io)).results) runs.get(spec)!.push(verdict);
+    for (const { spec, verdict } of (await checks.measure(target, again, io)).results) runs.get(spec)!.push(verdict);
   }
   const results = first.results.map((result) => {
     const verdicts = runs.get(result.spec)!;
     const persistent = verdicts.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(verdicts);
-    return { ...result, verdict: { ...combined(verdicts), ...(persistent.length === 0 ? {} : { persistent }) } };
+    return { ...result, verdict: { ...combineRuns(verdicts), ...(persistent.length === 0 ? {} : { persistent }) } };
   });
-  const steady = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
-  await checks.keep(
-    steady.map(({ key }) => key),
-    steady.map(({ verdict }) =>
-      verdict.status === 'green' ? verdict : { ...verdict, origin: { run: of.run, output: verdict.output } },
+  const stable = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
+  await checks.cacheVerdicts(
+    stable.map(({ key }) => key),
+    stable.map(({ verdict }) =>
+      verdict.status === 'green' ? verdict : { ...verdict, origin: { run: target.run, output: verdict.output } },
     ),
   );
   return { ...first, results };
 }
 
 /** Runs the checks, repeating any whose cached failure came from another run, since its cause may have been transient. */
-async function measureForRun(checks: Checks, of: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
-  const found = await checks.measure(of, request, io);
+async function measureForRun(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
+  const found = await checks.measure(target, request, io);
   const isCachedFailure = ({ cached, status }: Verdict): boolean => cached && status !== 'green';
   const stale = found.results.flatMap(({ spec, verdict }) =>
-    isCachedFailure(verdict) && verdict.origin?.run !== of.run ? [spec] : [],
+    isCachedFailure(verdict) && verdict.origin?.run !== target.run ? [spec] : [],
   );
   const again = {
     checks: found.checks,
@@ -78,7 +78,7 @@ async function measureForRun(checks: Checks, of: TreeOfRun, request: Request, io
     serial: request.serial,
     again: true,
   };
-  const fresh = stale.length === 0 ? null : await checks.measure(of, again, io);
+  const fresh = stale.length === 0 ? null : await checks.measure(target, again, io);
   if (fresh?.problem != null) return fresh;
   const results = found.results.map((result) => {
     const { verdict } = fresh?.results.find(({ spec }) => spec === result.spec) ?? result;
@@ -90,22 +90,22 @@ async function measureForRun(checks: Checks, of: TreeOfRun, request: Request, io
 /**
  * Whether a failure may be flaky. Findings and compile errors are deterministic, and repeating a timeout would take just as long.
  */
-function mayBeChance(spec: work.CheckSpec, verdict: Verdict): boolean {
+function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.confirmed === true || verdict.status === 'timed-out') return false;
   if (verdict.status === 'unavailable') return verdict.exitCode === null;
   return spec.kind === 'tests' ? !/\.(?:go|rs):\d+:\d+: /.test(verdict.cause) : verdict.findings.length === 0;
 }
 
 /** Returns the last verdict, marked `flaky` or `confirmed` according to the earlier runs. */
-function combined(runs: readonly Verdict[]): Verdict {
+function combineRuns(runs: readonly Verdict[]): Verdict {
   const last = runs.at(-1)!;
   if (runs.length === 1) return last;
-  const failures = runs.map((run) => testsIn(run, 'fail'));
+  const failures = runs.map((run) => testsInState(run, 'fail'));
   const flaky = [...new Set(failures.flat())]
     .filter((test) => runs.some((run) => run.tests?.[test] === 'pass'))
     .map((test) => `${last.check}: ${test}`);
   if (flaky.length > 0) return { ...last, flaky };
-  if (last.status === 'green' && testsIn(last, 'fail').length === 0) return { ...last, flaky: [last.check] };
+  if (last.status === 'green' && testsInState(last, 'fail').length === 0) return { ...last, flaky: [last.check] };
   return { ...last, confirmed: true };
 }
 
@@ -113,7 +113,7 @@ function combined(runs: readonly Verdict[]): Verdict {
 function neverPassed(runs: readonly Verdict[], before: Verdict | undefined, unstable: readonly string[]): string[] {
   const first = runs[0]!;
   if (before === undefined || runs.some(({ status }) => status !== 'red')) return [];
-  const tests = testsIn(first, 'fail').filter(
+  const tests = testsInState(first, 'fail').filter(
     (test) => before.tests?.[test] === 'pass' && runs.every((run) => run.tests?.[test] === 'fail'),
   );
   const whole = before.status === 'green' && before.tests === null ? [first.check] : [];

@@ -2,10 +2,10 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { readNow } from './parse/index.ts';
+import { parseOutputSync } from './parse/index.ts';
 import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import type { ExecOptions } from '../../../../runtime/embedded/exec.ts';
-import { runCheck, verdictOf } from './run.ts';
+import { runCheck, deriveVerdict } from './run.ts';
 
 let clone = '';
 beforeAll(async () => {
@@ -15,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => rm(clone, { recursive: true, force: true }));
 
 const spec = { name: 'npm test', command: 'x', directory: '', kind: 'tests' as const, timeout: 5_000 };
-const printed = (text: string) => readNow({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
+const printed = (text: string) => parseOutputSync({ stdout: Buffer.from(text), stderr: Buffer.alloc(0), directories: [], kind: 'tests' });
 const exited = { ended: 'exit' as const, exitCode: 1, signalName: null, durationMs: 1, error: '', truncated: false };
 
 describe('what an ended check means', () => {
@@ -151,7 +151,7 @@ describe('what an ended check means', () => {
     ['a program killed inside a sandbox', { exitCode: 137 }, 'x', 'unavailable', /memory ran out/],
     ['a program that crashed', { ended: 'signal', exitCode: null, signalName: 'SIGSEGV' }, 'x', 'red', /killed by SIGSEGV/],
   ])('%s', async (_what, ended, text, status, cause) => {
-    const verdict = await verdictOf(spec, { ...exited, ...ended }, printed(text), { directory: clone });
+    const verdict = await deriveVerdict(spec, { ...exited, ...ended }, printed(text), { directory: clone });
     expect(verdict.status).toBe(status);
     expect(verdict.cause).toMatch(cause);
   });
@@ -159,7 +159,7 @@ describe('what an ended check means', () => {
   it('is red, not unavailable, once a test was named', async () => {
     const text =
       "✖ loads (1ms)\nℹ tests 1\nℹ pass 0\nℹ fail 1\nError [ERR_MODULE_NOT_FOUND]: Cannot find package 'chai' imported from a.js";
-    expect(await verdictOf(spec, exited, printed(text), { directory: clone })).toMatchObject({
+    expect(await deriveVerdict(spec, exited, printed(text), { directory: clone })).toMatchObject({
       status: 'red',
       tests: { loads: 'fail' },
     });
@@ -168,13 +168,13 @@ describe('what an ended check means', () => {
   it('names the tests that fail beside others that pass, and not the suites around them', async () => {
     const text =
       '✔ a (1ms)\n▶ s\n  ✖ b (1ms)\n  ✖ c (1ms)\n✖ s (3ms)\n✖ d (1ms)\n# an error at level fatal\nℹ tests 4\nℹ pass 1\nℹ fail 3\n';
-    const verdict = await verdictOf(spec, exited, printed(text), { directory: clone });
+    const verdict = await deriveVerdict(spec, exited, printed(text), { directory: clone });
     expect(verdict).toMatchObject({ status: 'red', cause: 'fails: d; s > b; and 1 more' });
   });
 
   it('trusts no names where the middle of the output is missing, only the counts at its end', async () => {
     const text = '✔ a (1ms)\nℹ tests 1\nℹ pass 1\nℹ fail 0\n';
-    expect(await verdictOf(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), { directory: clone })).toMatchObject(
+    expect(await deriveVerdict(spec, { ...exited, exitCode: 0, truncated: true }, printed(text), { directory: clone })).toMatchObject(
       {
         status: 'green',
         tests: null,
@@ -184,7 +184,7 @@ describe('what an ended check means', () => {
   });
 
   it('keeps the last 4 KiB for people, cut at a character', async () => {
-    const verdict = await verdictOf(spec, exited, printed(`x${'ü'.repeat(5_000)}`), { directory: clone });
+    const verdict = await deriveVerdict(spec, exited, printed(`x${'ü'.repeat(5_000)}`), { directory: clone });
     expect(Buffer.byteLength(verdict.tail)).toBeLessThanOrEqual(4096);
     expect(verdict.tail).toMatch(/^ü+$/);
   });

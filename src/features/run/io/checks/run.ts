@@ -13,8 +13,8 @@ import { editableHook, installHookCommand } from '../../adapters/environment/lan
 import { watchReports } from './junit-reports.ts';
 import { compileError } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
-import { read, type Reading } from './parse/index.ts';
-import { cluesIn } from './sandbox-causes.ts';
+import { parseOutput, type ParsedOutput } from './parse/index.ts';
+import { extractClues } from './sandbox-causes.ts';
 import { watchSarif, withScan } from './sarif-reports.ts';
 import type { Verdict } from './verdicts.ts';
 
@@ -29,7 +29,7 @@ export interface Checkout {
   readonly dependencies?: { readonly env: Readonly<Record<string, string>>; readonly directories: readonly string[] };
 }
 
-export interface RunCheck {
+export interface RunCheckOptions {
   readonly exec: Exec;
   readonly blobs: Blobs;
   readonly sandbox: Sandbox['mode'];
@@ -58,25 +58,25 @@ export function missingProgram({ status, cause }: work.CheckVerdict): string | n
   return /^\S+$/.test(name) ? name : null;
 }
 
-export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheck): Promise<Verdict> {
+export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
   const newReports = await watchReports(spec, checkout.directory);
   const newScan = await watchSarif(spec, checkout);
-  const result = await start(spec.command, spec.directory, checkout, options, spec.timeout);
+  const result = await runInCheckout(spec.command, spec.directory, checkout, options, spec.timeout);
   const { stdout, stderr } = result;
-  const reading = await read({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
+  const reading = await parseOutput({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
   const output = reading.text.trim() === '' ? null : await options.blobs.put(reading.text);
   const reports = await newReports();
   const plain =
     reports === null || 'problem' in reports
-      ? await verdictOf(spec, result, reading, checkout)
-      : await verdictOf(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
+      ? await deriveVerdict(spec, result, reading, checkout)
+      : await deriveVerdict(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
   // Test output can contain anything, so a check that runs tests is read as SARIF only if it declares a report.
   const hasTests = plain.tests !== null || plain.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await newScan(result);
   const verdict = scan === null ? plain : withScan(plain, scan);
   if (verdict.status !== 'green') {
     const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(reading.text) } : {};
-    return { ...verdict, ...failing, output, clues: cluesIn(reading.text) };
+    return { ...verdict, ...failing, output, clues: extractClues(reading.text) };
   }
   // Without the expected JUnit report, there is no evidence that the tests ran.
   const missing = reports !== null && 'problem' in reports;
@@ -86,11 +86,11 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
 }
 
 /** Runs a shell command in the checkout: a check, or the user's `setup` command. */
-export async function start(
+export async function runInCheckout(
   command: string,
   directory: string,
   checkout: Checkout,
-  options: RunCheck,
+  options: RunCheckOptions,
   timeoutMs: number,
 ): Promise<ExecResult> {
   const language = await languageEnv(checkout.directory, checkout.source, directory, checkout.temp, options.env);
@@ -127,10 +127,10 @@ export async function start(
 }
 
 /** Derives a verdict from a finished process. Exported for tests with recorded output. */
-export async function verdictOf(
+export async function deriveVerdict(
   spec: Pick<work.CheckSpec, 'name' | 'kind' | 'command' | 'timeout' | 'directory'>,
   result: Pick<ExecResult, 'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'>,
-  reading: Reading,
+  reading: ParsedOutput,
   checkout: Pick<Checkout, 'directory'>,
 ): Promise<work.CheckVerdict> {
   const { text } = reading;
@@ -146,53 +146,53 @@ export async function verdictOf(
     tail: tail(text),
     output: null,
   };
-  const as = (status: work.CheckVerdict['status'], cause: string): work.CheckVerdict => ({
+  const withStatus = (status: work.CheckVerdict['status'], cause: string): work.CheckVerdict => ({
     ...verdict,
     status,
     cause: cause.slice(0, CAUSE_MAX),
   });
-  if (result.ended === 'not-started') return as('unavailable', `it could not be started: ${result.error}`);
+  if (result.ended === 'not-started') return withStatus('unavailable', `it could not be started: ${result.error}`);
   if (result.ended === 'timed-out') {
     const watches = /watching for file changes|waiting for file changes|press (?:h|q|w) to|watch usage/i.test(text);
     const limit = `it did not finish within ${Math.round(spec.timeout / 1000)} s`;
-    return as(
+    return withStatus(
       'timed-out',
       `${limit}${watches ? ' because it watches for changes' : ''}: name a command that exits under checks: in skein.yaml, or raise its \`minutes\``,
     );
   }
   if (result.ended === 'output-limit')
-    return { ...as('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
+    return { ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
   // A check that was killed, by a resource limit, the kernel or a person, has no meaningful result. Mark it unavailable, which is
   // never cached.
-  if (result.ended === 'over-limit') return { ...as('unavailable', result.error), exitCode: null };
+  if (result.ended === 'over-limit') return { ...withStatus('unavailable', result.error), exitCode: null };
   if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9)
     return {
-      ...as('unavailable', 'it was killed, most often because memory ran out: run with fewer agents (--max-agents)'),
+      ...withStatus('unavailable', 'it was killed, most often because memory ran out: run with fewer agents (--max-agents)'),
       exitCode: null,
     };
   if (result.ended === 'signal' || result.ended === 'cancelled')
-    return { ...as('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
-  if (result.exitCode === 0) return as('green', '');
-  const missing = await cannotRun(
+    return { ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
+  if (result.exitCode === 0) return withStatus('green', '');
+  const missing = await findStartFailure(
     spec,
     result.exitCode,
     text.slice(0, CAUSE_TEXT_MAX),
     verdict.tests !== null,
     checkout.directory,
   );
-  if (missing !== null) return as('unavailable', missing);
-  const kept = /\b(?:EROFS: read-only file system,? ?|Read-only file system\b)[^\n]{0,300}/.exec(text.slice(0, CAUSE_TEXT_MAX));
-  if (kept !== null && !kept[0].includes(checkout.directory))
-    return as(
+  if (missing !== null) return withStatus('unavailable', missing);
+  const readOnlyError = /\b(?:EROFS: read-only file system,? ?|Read-only file system\b)[^\n]{0,300}/.exec(text.slice(0, CAUSE_TEXT_MAX));
+  if (readOnlyError !== null && !readOnlyError[0].includes(checkout.directory))
+    return withStatus(
       'red',
-      `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${kept[0].trim()}`,
+      `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${readOnlyError[0].trim()}`,
     );
   const crash = spec.kind === 'tests' && verdict.findings.length > 0 ? compileError(text) || firstError(text) : '';
-  return as('red', crash || failures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
+  return withStatus('red', crash || describeFailures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
 }
 
 /** Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. */
-async function cannotRun(
+async function findStartFailure(
   spec: Pick<work.CheckSpec, 'kind' | 'directory'>,
   exitCode: number | null,
   text: string,
@@ -204,9 +204,9 @@ async function cannotRun(
     /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash|env): (?:line )?(?:\d+: )?(?:exec: )?['‘"]?([^\s:'’"]+)['’"]?: (?:command not found|not found|No such file or directory)/.exec(
       text,
     );
-  const ofMake = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
+  const makeNotFound = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
   if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text))
-    return `${notFound?.[1] ?? ofMake?.[1] ?? 'its command'}${NOT_FOUND}`;
+    return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}${NOT_FOUND}`;
   const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
     text,
   );
@@ -244,7 +244,7 @@ async function cannotRun(
   if (target !== null && !target[1]!.includes('.')) return `the Makefile has no target ${target[1]}`;
   if (spec.kind === 'tests') {
     const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text)?.[1];
-    if (needed !== undefined && !(await installed(clone, spec.directory, needed)))
+    if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed)))
       return `the package ${needed} is not installed`;
     const imported = /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)/.exec(text)?.[1];
     if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported)))
@@ -257,11 +257,11 @@ async function cannotRun(
 
 /** Whether Python would find the module in that directory. */
 async function hasModule(directory: string, name: string): Promise<boolean> {
-  const there = await readdir(directory).catch((): string[] => []);
-  return there.includes(name) || there.includes(`${name}.py`);
+  const names = await readdir(directory).catch((): string[] => []);
+  return names.includes(name) || names.includes(`${name}.py`);
 }
 
-async function installed(clone: string, directory: string, name: string): Promise<boolean> {
+async function isPackageInstalled(clone: string, directory: string, name: string): Promise<boolean> {
   for (let at = directory; ; at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '') {
     if ((await readdir(join(clone, at, 'node_modules', name)).catch(() => null)) !== null) return true;
     if (at === '') return false;
@@ -274,7 +274,7 @@ const FAILURES_NAMED = 2;
  * Names the first failing tests, omitting suites that fail only because of them. Returns '' if no test passed, since the error
  * message is then more useful.
  */
-function failures(tests: work.CheckVerdict['tests']): string {
+function describeFailures(tests: work.CheckVerdict['tests']): string {
   if (!Object.values(tests ?? {}).includes('pass')) return '';
   const failed = Object.entries(tests ?? {}).flatMap(([name, state]) => (state === 'fail' ? [name] : []));
   const own = failed.filter((name) => !failed.some((other) => other.startsWith(`${name} > `)));

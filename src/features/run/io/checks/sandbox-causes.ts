@@ -9,7 +9,7 @@ import { lines } from './parse/text.ts';
 
 export type Cause = Omit<work.UnusableCheck, 'check'>;
 
-export interface Surroundings {
+export interface CheckEnvironment {
   readonly repository: string;
   readonly sandbox: work.RunSpec['sandbox'];
   readonly access: work.Access | undefined;
@@ -41,7 +41,7 @@ const CLUE_CHARS_MAX = 400;
  * Extracts the lines of a failed check's output that `causeOutsideCode` examines. If there are too many, keeps the first and last
  * ones.
  */
-export function cluesIn(output: string): string[] {
+export function extractClues(output: string): string[] {
   const found = lines(output).flatMap((line) =>
     CLUE.test(line) && !PASSING.test(line) ? [line.trim().slice(0, CLUE_CHARS_MAX)] : [],
   );
@@ -50,35 +50,35 @@ export function cluesIn(output: string): string[] {
 }
 
 /** Returns null if nothing indicates that Skein's environment is the cause. */
-export async function causeOutsideCode(clues: readonly string[], around: Surroundings): Promise<Cause | null> {
+export async function causeOutsideCode(clues: readonly string[], environment: CheckEnvironment): Promise<Cause | null> {
   if (clues.length === 0) return null;
   for (const find of [localService, readOnlyPath, submodule, ignoredFile, hiddenFile, variable, network]) {
-    const cause = await find(clues, around);
+    const cause = await find(clues, environment);
     if (cause !== null) return cause;
   }
   return null;
 }
 
-async function localService(clues: readonly string[], { sandbox, access: granted }: Surroundings): Promise<Cause | null> {
+async function localService(clues: readonly string[], { sandbox, access: granted }: CheckEnvironment): Promise<Cause | null> {
   if (sandbox === 'none') return null;
   const isGranted = (service: string): boolean => granted?.services.some((one) => one.replace(/^.*:/, '') === service) ?? false;
-  const reaching = (service: string, what: string): Cause => ({
+  const serviceCause = (service: string, what: string): Cause => ({
     cause: `It connects to ${what}, and checks have no network`,
     remedy: `Allow it with --sandbox-service ${service}, or sandbox.services in skein.yaml`,
   });
-  for (const path of pathsIn(clues.filter((line) => REFUSED.test(line) || MISSING.test(line))))
+  for (const path of absolutePaths(clues.filter((line) => REFUSED.test(line) || MISSING.test(line))))
     if (!isGranted(path) && (await stat(path).catch(() => null))?.isSocket() === true)
-      return reaching(path, `the socket ${path}`);
+      return serviceCause(path, `the socket ${path}`);
   const refused = clues.filter((line) => REFUSED.test(line)).join('\n');
   if (refused === '') return null;
   const listening = (await listeningPorts()).filter((port) => !isGranted(port));
   const named = [...refused.matchAll(/(?:(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1\]?)(?::|', )|\bport[ =])(\d{2,5})\b/gi)];
   const port = named.find((match) => listening.includes(match[1]!))?.[1];
-  if (port !== undefined) return reaching(port, `the service on port ${port} of this machine`);
+  if (port !== undefined) return serviceCause(port, `the service on port ${port} of this machine`);
   // Python's socket errors do not include the address.
   const candidates = listening.filter((one) => !/^(?:22|53|631)$/.test(one));
   if (named.length > 0 || candidates.length === 0 || !/\[Errno 111\]|os error 111/.test(refused)) return null;
-  return reaching('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
+  return serviceCause('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
 }
 
 /** Reads the listening ports from /proc. Only Linux has it, and only there does the sandbox block loopback. */
@@ -88,7 +88,7 @@ async function listeningPorts(): Promise<string[]> {
   return [...new Set([...rows].map((row) => String(Number.parseInt(row[1]!, 16))))];
 }
 
-function network(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
+function network(clues: readonly string[], { sandbox }: CheckEnvironment): Cause | null {
   // Ignore reserved domain names, which tests use to provoke this error on purpose. Also ignore a missing Go module, which has
   // its own diagnosis.
   const line = clues.find(
@@ -102,8 +102,8 @@ function network(clues: readonly string[], { sandbox }: Surroundings): Cause | n
   };
 }
 
-function readOnlyPath(clues: readonly string[], { sandbox }: Surroundings): Cause | null {
-  const [path] = pathsIn(clues.filter((line) => READ_ONLY.test(line)));
+function readOnlyPath(clues: readonly string[], { sandbox }: CheckEnvironment): Cause | null {
+  const [path] = absolutePaths(clues.filter((line) => READ_ONLY.test(line)));
   if (sandbox !== 'full' || path === undefined) return null;
   if (process.platform === 'darwin')
     return {
@@ -116,7 +116,7 @@ function readOnlyPath(clues: readonly string[], { sandbox }: Surroundings): Caus
   };
 }
 
-async function submodule(clues: readonly string[], { repository }: Surroundings): Promise<Cause | null> {
+async function submodule(clues: readonly string[], { repository }: CheckEnvironment): Promise<Cause | null> {
   const modules = await readFile(join(repository, '.gitmodules'), 'utf8').catch(() => '');
   for (const [, path = ''] of modules.matchAll(/^\s*path\s*=\s*(.+?)\s*$/gm)) {
     if (!clues.some((line) => MISSING.test(line) && mentions(line, path))) continue;
@@ -129,7 +129,7 @@ async function submodule(clues: readonly string[], { repository }: Surroundings)
   return null;
 }
 
-async function ignoredFile(clues: readonly string[], { ignored }: Surroundings): Promise<Cause | null> {
+async function ignoredFile(clues: readonly string[], { ignored }: CheckEnvironment): Promise<Cause | null> {
   const missing = clues.filter((line) => MISSING.test(line));
   if (missing.length === 0) return null;
   const isNamed = (path: string, line: string): boolean => {
@@ -141,13 +141,13 @@ async function ignoredFile(clues: readonly string[], { ignored }: Surroundings):
   };
   const path = (await ignored()).find((one) => missing.some((line) => isNamed(one, line)));
   if (path === undefined) return null;
-  const copy = copying(path, `It needs ${path}`);
+  const copy = ignoredFileCause(path, `It needs ${path}`);
   // Do not suggest copying build output, which would be tested instead of the changed code.
   const isOutput = /(?:^|\/)(?:dist|distribution|build|lib|out|esm|cjs|bin)\/$|\.(?:so|node|wasm)$/.test(path);
   return isOutput ? { ...copy, remedy: `Create it with setup: in skein.yaml, which runs in every checkout` } : copy;
 }
 
-function copying(path: string, need: string): Cause {
+function ignoredFileCause(path: string, need: string): Cause {
   const pattern = path.endsWith('/') ? `'${path}**'` : /^[\w./-]+$/.test(path) ? path : `'${path}'`;
   return {
     cause: `${need}, which git ignores, so a fresh checkout does not have it`,
@@ -156,19 +156,19 @@ function copying(path: string, need: string): Cause {
 }
 
 /** Detects a file that the check could not open but this process can. */
-async function hiddenFile(clues: readonly string[], { sandbox }: Surroundings): Promise<Cause | null> {
+async function hiddenFile(clues: readonly string[], { sandbox }: CheckEnvironment): Promise<Cause | null> {
   if (sandbox !== 'full') return null;
   const opened =
     /(?:ENOENT|EACCES): [a-z ]+, \w+ '(\/[^']+)'|(?:No such file or directory|Permission denied): '(\/[^']+)'|(\/[^\s:'"]+)['"]?: (?:no such file|permission denied)/i;
   for (const line of clues) {
     const path = opened.exec(line)?.slice(1).join('');
-    const isThere =
+    const isReadable =
       path !== undefined &&
       (await access(path, constants.R_OK).then(
         () => true,
         () => false,
       ));
-    if (isThere && !/^\/(?:proc|sys|dev|usr|etc)\//.test(path))
+    if (isReadable && !/^\/(?:proc|sys|dev|usr|etc)\//.test(path))
       return {
         cause: `It reads ${path}, which the sandbox hides`,
         remedy: `Allow it with --sandbox-read ${path}, or sandbox.read in skein.yaml`,
@@ -177,7 +177,7 @@ async function hiddenFile(clues: readonly string[], { sandbox }: Surroundings): 
   return null;
 }
 
-async function variable(clues: readonly string[], { withheld, ignored, repository }: Surroundings): Promise<Cause | null> {
+async function variable(clues: readonly string[], { withheld, ignored, repository }: CheckEnvironment): Promise<Cause | null> {
   const named = new Set(
     clues.flatMap((line) => (UNSET.test(line) ? (line.match(/\b[A-Z][A-Z0-9]*_[A-Z0-9_]+\b|\bPG[A-Z]+\b/g) ?? []) : [])),
   );
@@ -188,13 +188,13 @@ async function variable(clues: readonly string[], { withheld, ignored, repositor
   for (const path of (await ignored()).filter((one) => /^\.env(?:\.|$)/.test(basename(one)))) {
     const text = await readFile(join(repository, path), 'utf8').catch(() => '');
     const defined = [...text.matchAll(/^(?:export\s+)?(\w+)\s*=/gm)].find((match) => named.has(match[1]!));
-    if (defined !== undefined) return copying(path, `It needs ${defined[1]} from ${path}`);
+    if (defined !== undefined) return ignoredFileCause(path, `It needs ${defined[1]} from ${path}`);
   }
   return null;
 }
 
 /** Extracts absolute paths. These are outside the checkout, because paths inside it were made relative. */
-function pathsIn(clues: readonly string[]): string[] {
+function absolutePaths(clues: readonly string[]): string[] {
   const found = clues.flatMap((line) => [...line.matchAll(/['"‘](\/[^'"’]+)['"’]|(?<=\s)(\/[^\s:'",]+)/g)]);
   return found.map((match) => match.slice(1).join('')).filter((path) => isAbsolute(path));
 }

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { work } from '../../../../core/contracts/index.ts';
-import { judge } from '../../core/landing/landing-rule.ts';
+import { findRegressions } from '../../core/landing/landing-rule.ts';
 import { readSarif } from './parse/sarif.ts';
 import { watchSarif, withScan } from './sarif-reports.ts';
-import { notRun } from './verdicts.ts';
+import { notRunVerdict } from './verdicts.ts';
 
 const log = (...runs: object[]): string => JSON.stringify({ version: '2.1.0', runs }, null, 2);
 const at = (artifactLocation: object, startLine = 1) => ({
@@ -16,7 +16,7 @@ async function verdict(stdout: string | Buffer, exitCode = 0, more: Partial<work
   const scan = await (
     await watchSarif(spec, { directory: '/clone', temp: '/temp' })
   )({ stdout: Buffer.from(stdout), truncated: false });
-  const plain = { ...notRun(''), check: 'scan', exitCode, status: exitCode === 0 ? 'green' : 'red' } as const;
+  const plain = { ...notRunVerdict(''), check: 'scan', exitCode, status: exitCode === 0 ? 'green' : 'red' } as const;
   return scan === null ? plain : withScan(plain, scan);
 }
 
@@ -108,18 +108,18 @@ describe('a check that prints SARIF', () => {
 
   it('has not passed when it fails without a result, or stops printing SARIF', async () => {
     expect(await verdict(log({ results: [] }), 2)).toMatchObject({ status: 'unavailable' });
-    expect(judge([await verdict(one)], [await verdict('')], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
+    expect(findRegressions([await verdict(one)], [await verdict('')], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
   });
 
   it.each([134, 137, 139, 143])('has not passed when it is killed after a report, with exit code %i', async (code) => {
     expect(await verdict(one, code, { sarifLevel: 'error' })).toMatchObject({ status: 'unavailable' });
-    expect(judge([await verdict(one, 1)], [await verdict(one, code)], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
+    expect(findRegressions([await verdict(one, 1)], [await verdict(one, code)], [])).toMatchObject([{ rule: 'check-could-not-run' }]);
   });
 
   it('is blamed only for findings that are new', async () => {
     const lines = (...numbers: number[]) => verdict(log({ results: numbers.map((line) => result(at({ uri: 'a.js' }, line))) }));
-    expect(judge([await lines(1)], [await lines(9)], [])).toEqual([]);
-    expect(judge([await lines(1)], [await lines(9, 12)], [])).toEqual([
+    expect(findRegressions([await lines(1)], [await lines(9)], [])).toEqual([]);
+    expect(findRegressions([await lines(1)], [await lines(9, 12)], [])).toEqual([
       { rule: 'finding-added', detail: 'scan: a.js:12: warning r: m' },
     ]);
   });

@@ -19,7 +19,7 @@ export type Scan =
       readonly hasResults: boolean;
     });
 
-type Place = { readonly directory: string; readonly temp: string };
+type CheckoutPaths = { readonly directory: string; readonly temp: string };
 type Printed = Pick<ExecResult, 'stdout' | 'truncated'>;
 
 /** A larger report would not fit in memory together with its parsed form. */
@@ -37,10 +37,10 @@ const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"
  * Call this before the check starts, and call the returned function after it ends. That function returns null if the check has no
  * report.
  */
-export async function watchSarif(spec: work.CheckSpec, place: Place): Promise<(printed: Printed) => Promise<Scan | null>> {
-  const cwd = join(place.directory, spec.directory);
+export async function watchSarif(spec: work.CheckSpec, paths: CheckoutPaths): Promise<(printed: Printed) => Promise<Scan | null>> {
+  const cwd = join(paths.directory, spec.directory);
   const { sarif } = spec;
-  const writtenFiles = sarif === undefined || sarif === 'stdout' ? null : await watchFiles([sarif], cwd, place.directory);
+  const writtenFiles = sarif === undefined || sarif === 'stdout' ? null : await watchFiles([sarif], cwd, paths.directory);
   return async (printed) => {
     const reports: SarifResult[][] = [];
     let name = 'output';
@@ -54,14 +54,14 @@ export async function watchSarif(spec: work.CheckSpec, place: Place): Promise<(p
         reports.push(readSarif(text, cwd));
       }
       for (const path of (await writtenFiles?.()) ?? []) {
-        name = `report ${relative(place.directory, path)}`;
+        name = `report ${relative(paths.directory, path)}`;
         if ((await stat(path)).size > REPORT_BYTES_MAX) throw new Error(`it is larger than ${REPORT_BYTES_MAX / 2 ** 20} MiB`);
         reports.push(readSarif(decode(await readFile(path)), cwd));
       }
     } catch (error) {
-      return { problem: `its SARIF ${name} cannot be used: ${cleaned((error as Error).message, place)}` };
+      return { problem: `its SARIF ${name} cannot be used: ${normalizeText((error as Error).message, paths)}` };
     }
-    return reports.length === 0 ? { problem: `it wrote no SARIF report at ${sarif}` } : scanOf(reports.flat(), spec, place);
+    return reports.length === 0 ? { problem: `it wrote no SARIF report at ${sarif}` } : buildScan(reports.flat(), spec, paths);
   };
 }
 
@@ -82,10 +82,10 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   const hasFailedTests = verdict.status === 'red' && (verdict.tests !== null || verdict.counts !== null);
   if (verdict.exitCode !== 0 && !hasResults && !hasFailedTests)
     return unavailable('it failed, and its SARIF report has no results');
-  const scanned = { ...verdict, sarif: { results, suppressed }, findings: results.map((one) => lineOf(one, '')).toSorted() };
+  const scanned = { ...verdict, sarif: { results, suppressed }, findings: results.map((one) => formatResult(one, '')).toSorted() };
   if (hasFailedTests) return scanned;
   if (results.length === 0) return { ...scanned, status: 'green', cause: '', tail: '' };
-  const lines = results.map((one) => lineOf(one, one.line > 0 ? `:${one.line}` : ''));
+  const lines = results.map((one) => formatResult(one, one.line > 0 ? `:${one.line}` : ''));
   const all = lines.join('\n');
   const tail =
     all.length <= TAIL_MAX ? all : `${all.slice(0, all.lastIndexOf('\n', TAIL_MAX))}\n... ${lines.length} findings in all`;
@@ -93,11 +93,11 @@ export function withScan(verdict: work.CheckVerdict, scan: Scan): work.CheckVerd
   return { ...scanned, status: 'red', cause, tail };
 }
 
-function lineOf({ path, text }: work.ScannerResult, line: string): string {
+function formatResult({ path, text }: work.ScannerResult, line: string): string {
   return path === '' ? text : `${path}${line}: ${text}`;
 }
 
-async function scanOf(found: readonly SarifResult[], spec: work.CheckSpec, place: Place): Promise<Scan> {
+async function buildScan(found: readonly SarifResult[], spec: work.CheckSpec, paths: CheckoutPaths): Promise<Scan> {
   const lowest = SARIF_LEVELS.indexOf(spec.sarifLevel ?? 'warning');
   const counted = found.filter(({ level }) => SARIF_LEVELS.indexOf(level) >= lowest);
   const results: work.ScannerResult[] = [];
@@ -106,15 +106,15 @@ async function scanOf(found: readonly SarifResult[], spec: work.CheckSpec, place
   for (const one of counted) byPath.get(one.path)!.push(one);
   // Sort the results, because parallel scanners report them in a different order each time.
   for (const path of [...byPath.keys()].toSorted()) {
-    const source = await sourceLines(path, place.directory);
+    const source = await sourceLines(path, paths.directory);
     for (const one of byPath
       .get(path)!
       .toSorted((a, b) => a.line - b.line || (a.rule + a.message < b.rule + b.message ? -1 : 1))) {
       const code = source[one.line - 1]?.replaceAll(/\s+/g, '') ?? '';
       (one.suppressed ? suppressed : results).push({
-        path: cleaned(path, place),
+        path: normalizeText(path, paths),
         line: one.line,
-        text: `${one.level}${one.rule === '' ? '' : ` ${cleaned(one.rule, place)}`}: ${withoutLineNumbers(cleaned(one.message, place))}`,
+        text: `${one.level}${one.rule === '' ? '' : ` ${normalizeText(one.rule, paths)}`}: ${withoutLineNumbers(normalizeText(one.message, paths))}`,
         code: code === '' ? '' : createHash('sha256').update(code).digest('hex').slice(0, 16),
       });
     }
@@ -142,7 +142,7 @@ function withoutLineNumbers(message: string): string {
     .replace(/\p{Cs}$/u, '');
 }
 
-function cleaned(text: string, { directory, temp }: Place): string {
+function normalizeText(text: string, { directory, temp }: CheckoutPaths): string {
   return withoutDirectories(plain(text), [directory, temp])
     .replaceAll(/[\s\p{Cc}\p{Cs}]+/gu, ' ')
     .trim();

@@ -1,8 +1,8 @@
 /** Turns the scripts of JavaScript packages into checks. */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Package, PackageManager } from './packages.ts';
-import { at, label, PACKAGES_MAX } from './projects.ts';
-import { type Part, ending, expand, kindOf, program, splitChain, WRITER } from './script.ts';
+import { pathInDirectory, checkLabel, PACKAGES_MAX } from './projects.ts';
+import { type Part, toOneShotCommand, expandScript, classifyCommand, programArgs, splitChain, NON_CHECK_SCRIPT } from './script.ts';
 import type { Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 
@@ -43,7 +43,7 @@ export function scriptChecks(
 ): { add(one: Package, script: string, optional: boolean): void; runs(one: Package, script: string): boolean } {
   const taken = new Set<string>();
   const root = packages.find((one) => one.directory === '');
-  const rootTest = root?.scripts.test === undefined ? [] : expand('test', root.scripts, '').parts;
+  const rootTest = root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
   // Build first, since type checks and tests both need the output. Turborepo and Nx build what a task needs themselves.
   if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
   else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const one of built) addScript(one, 'build');
@@ -51,52 +51,52 @@ export function scriptChecks(
     const covered = root === undefined ? null : coveredBy(root, row);
     for (const one of packages) {
       if (one.member && covered !== null) continue;
-      const script = scriptIn(one, row);
+      const script = findScript(one, row);
       if (script !== undefined) addScript(one, script, STYLE_SCRIPT.test(script));
     }
   }
   // If `build` runs the TypeScript compiler and there is no type check script, use it as the type check.
   for (const one of packages) {
     const build = one.scripts.build ?? '';
-    if (/^(?:tsc|vue-tsc)$/.test(program(build)[0] ?? '') && scriptIn(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
+    if (/^(?:tsc|vue-tsc)$/.test(programArgs(build)[0] ?? '') && findScript(one, SCRIPTS[0]!) === undefined) addScript(one, 'build');
   }
 
   return {
     add: addScript,
     runs(one, script) {
-      const { parts } = expand(script, one.scripts, one.directory);
+      const { parts } = expandScript(script, one.scripts, one.directory);
       const isTaken = ({ directory, command }: Part): boolean => taken.has(`${directory}\0${command}`);
-      return taken.has(at(one.directory, script)) || (parts.length > 0 && parts.every(isTaken));
+      return taken.has(pathInDirectory(one.directory, script)) || (parts.length > 0 && parts.every(isTaken));
     },
   };
 
   function addScript(one: Package, script: string, optional = false): void {
-    taken.add(at(one.directory, script));
+    taken.add(pathInDirectory(one.directory, script));
     const line = one.scripts[script]!;
-    const full = label(one.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
-    if (placeholder(line)) {
+    const full = checkLabel(one.directory, script === 'test' ? `${manager.name} test` : `${manager.name} run ${script}`);
+    if (isPlaceholder(line)) {
       notes.push(`${full} is the placeholder that says "no test specified": it counts as no tests`);
       return;
     }
-    const source = `${at(one.directory, 'package.json')} scripts.${script}`;
+    const source = `${pathInDirectory(one.directory, 'package.json')} scripts.${script}`;
     if (files.has('.pnp.cjs')) {
       add({
         name: full,
         command: `yarn run ${script}`,
         directory: one.directory,
-        kind: kindOf(line, script),
+        kind: classifyCommand(line, script),
         source,
         ...(optional ? { optional } : {}),
       });
       return;
     }
-    const expansion = expand(script, one.scripts, one.directory);
+    const expansion = expandScript(script, one.scripts, one.directory);
     for (const note of expansion.notes) notes.push(`${full}: ${note}`);
     for (const part of expansion.parts) {
-      if (WRITER.test(part.script) && part.script !== script) continue;
+      if (NON_CHECK_SCRIPT.test(part.script) && part.script !== script) continue;
       taken.add(`${part.directory}\0${part.command}`);
-      const ends = ending(part.command, nameTests);
-      if (ends === null) {
+      const oneShot = toOneShotCommand(part.command, nameTests);
+      if (oneShot === null) {
         unavailable.push({
           check: full,
           cause: `\`${part.command}\` runs a server or watcher and never exits`,
@@ -104,14 +104,14 @@ export function scriptChecks(
         });
         continue;
       }
-      if (ends.note !== '') notes.push(`${full}: ${ends.note}`);
+      if (oneShot.note !== '') notes.push(`${full}: ${oneShot.note}`);
       const whole = expansion.parts.length === 1 && splitChain(line)?.length === 1;
-      const whatever = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
+      const needsPackageManager = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
       add({
-        name: whole ? full : label(one.directory, nameOf(part, expansion.parts, manager.name)),
-        command: whatever ? `${manager.name} run ${part.script}` : ends.command,
+        name: whole ? full : checkLabel(one.directory, partName(part, expansion.parts, manager.name)),
+        command: needsPackageManager ? `${manager.name} run ${part.script}` : oneShot.command,
         directory: part.directory,
-        kind: kindOf(part.command, part.script),
+        kind: classifyCommand(part.command, part.script),
         source,
         // `posttest` often uploads results to a service, so it is optional.
         ...(optional || part.script === 'posttest' ? { optional: true } : {}),
@@ -124,33 +124,33 @@ export function scriptChecks(
  * Names one part of a script, such as `test: borp` for `borp --timeout 60000 --coverage` in the script `test`. Options are
  * included only if needed to tell parts apart.
  */
-function nameOf(part: Part, all: readonly Part[], manager: string): string {
+function partName(part: Part, all: readonly Part[], manager: string): string {
   if (part.command.startsWith(`${manager} `)) return part.command;
   const bare = ({ command }: Part): string => command.replace(/(?<!^node) +-.*$|(?<=^node --test) .*$/s, '');
   const short = bare(part);
-  const alone = !all.some((other) => other !== part && other.script === part.script && bare(other) === short);
-  if (alone && short === part.script) return short;
-  return `${part.script}: ${alone ? short : part.command}`;
+  const isUnique = !all.some((other) => other !== part && other.script === part.script && bare(other) === short);
+  if (isUnique && short === part.script) return short;
+  return `${part.script}: ${isUnique ? short : part.command}`;
 }
 
 /**
  * Returns the first script of the row that the package has. `types` counts only with `--noEmit`, since it may otherwise write
  * declarations.
  */
-function scriptIn({ scripts }: Package, row: readonly string[]): string | undefined {
+function findScript({ scripts }: Package, row: readonly string[]): string | undefined {
   return row.find((name) => scripts[name] !== undefined && (name !== 'types' || scripts[name].includes('--noEmit')));
 }
 
 /** Returns the root script that already covers the packages, or null if they have to be checked individually. */
 function coveredBy(root: Package, row: readonly string[]): string | null {
-  const script = scriptIn(root, row);
-  if (script === undefined || placeholder(root.scripts[script]!)) return null;
-  const parts = expand(script, root.scripts, '').parts;
-  return parts.some((part) => VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(program(part.command)[0] ?? ''))
+  const script = findScript(root, row);
+  if (script === undefined || isPlaceholder(root.scripts[script]!)) return null;
+  const parts = expandScript(script, root.scripts, '').parts;
+  return parts.some((part) => VISITS_PACKAGES.test(part.command) || VISITS_FILES.test(programArgs(part.command)[0] ?? ''))
     ? script
     : null;
 }
 
-function placeholder(line: string): boolean {
+function isPlaceholder(line: string): boolean {
   return /^\s*echo\s+["']?(?:Error: )?no tests? (?:specified|yet|configured)?/i.test(line) || line.trim() === '';
 }

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ending, expand, kindOf, splitChain } from './script.ts';
+import { toOneShotCommand, expandScript, classifyCommand, splitChain } from './script.ts';
 
 const commands = (scripts: Record<string, string>, name = 'test'): string[] =>
-  expand(name, scripts, '').parts.map((part) => part.command);
+  expandScript(name, scripts, '').parts.map((part) => part.command);
 
 describe('splitting a script', () => {
   it.each<[string, string[] | null]>([
@@ -50,13 +50,13 @@ describe('expanding a script', () => {
       preunit: 'node gen.js',
       posttest: 'c8 report',
     };
-    const { parts, notes } = expand('test', scripts, '');
+    const { parts, notes } = expandScript('test', scripts, '');
     expect(parts.map((part) => part.command)).toEqual(['eslint .', 'node gen.js', 'node --test', 'c8 report']);
     expect(notes).toEqual(['preunit runs with unit', 'posttest runs with test']);
   });
 
   it('follows cd into the repository and stays whole where it leaves it', () => {
-    expect(expand('test', { test: 'cd packages/a && mocha && cd .. && tsc' }, '').parts).toEqual([
+    expect(expandScript('test', { test: 'cd packages/a && mocha && cd .. && tsc' }, '').parts).toEqual([
       { command: 'mocha', directory: 'packages/a', script: 'test' },
       { command: 'tsc', directory: 'packages', script: 'test' },
     ]);
@@ -78,7 +78,7 @@ describe('expanding a script', () => {
       publish: 'x',
     };
     expect(commands(scripts)).toEqual(['mocha']);
-    expect(expand('test', scripts, '').notes).toHaveLength(3);
+    expect(expandScript('test', scripts, '').notes).toHaveLength(3);
   });
 
   it('keeps arguments with the command they belong to and ends on a cycle', () => {
@@ -115,13 +115,13 @@ describe('a command that ends', () => {
     ['pnpm --color -r run test', 'pnpm --no-bail --color -r run test'],
     ['pnpm -r run build', 'pnpm -r run build'],
   ])('%s is run as %s', (command, expected) => {
-    expect(ending(command, true)?.command).toBe(expected);
+    expect(toOneShotCommand(command, true)?.command).toBe(expected);
   });
 
   it.each(['webpack serve', 'vite', 'vite dev', 'nodemon x.js', 'next dev', 'ng serve'])(
     '%s has no form that ends',
     (command) => {
-      expect(ending(command, true)).toBeNull();
+      expect(toOneShotCommand(command, true)).toBeNull();
     },
   );
 });
@@ -138,6 +138,6 @@ describe('the kind of a command', () => {
     ['del-cli dist', 'test', 'build'],
     ['node make.js', 'build', 'build'],
   ])('%s in %s: %s', (command, script, kind) => {
-    expect(kindOf(command, script)).toBe(kind);
+    expect(classifyCommand(command, script)).toBe(kind);
   });
 });

@@ -54,7 +54,7 @@ export function words(command: string): string[] {
 }
 
 /** Returns the program and its arguments, skipping prefixes such as `NAME=value`, `cross-env`, `npx`, `c8` and `nyc`. */
-export function program(command: string): string[] {
+export function programArgs(command: string): string[] {
   const list = words(command);
   let at = 0;
   for (; at < list.length; at += 1) {
@@ -71,14 +71,14 @@ export function program(command: string): string[] {
  * Names of scripts that write files, publish or never exit. They are not run, even when a chain calls them. Read-only names such
  * as `check:format` are exempt.
  */
-export const WRITER: RegExp =
+export const NON_CHECK_SCRIPT: RegExp =
   /^(?!(?:check|ci|test|verify)[:_-](?:format|fmt)$)(?:.*[:_-])?(?:fix|write|format|fmt|release|publish|deploy|start|dev|watch|serve|version|upload|push)$/i;
 
 /**
  * Commands that query a registry, whose result does not depend on the change. The version may be quoted, as in
  * `npx npm@'>= 10' audit`.
  */
-export const ASKS_REGISTRY: RegExp =
+export const QUERIES_REGISTRY: RegExp =
   /(?:^|\s)(?:npm|pnpm|yarn|bun)(?:@(?:'[^']*'|"[^"]*"|[^\s'"])+)?(?:\s+npm)?\s+(?:audit|outdated)(?:\s|$)|(?:^|\s)(?:npm-audit\S*|audit-ci|better-npm-audit|aud|auditjs|snyk|pip-audit|govulncheck|cargo (?:audit|outdated|deny))(?:\s|$)/;
 
 /** Whether a linter or formatter is invoked with an option that modifies files. */
@@ -102,7 +102,7 @@ export interface Expansion {
 const STATEFUL = /^(?:export|set|unset|source|\.|eval|exit|alias|trap|ulimit|umask|pushd|popd|if|for|while|case)(?:\s|$)/;
 
 /** Expands a script into its commands, following nested `npm run` calls and pre and post scripts in npm's order. */
-export function expand(name: string, scripts: Readonly<Record<string, string>>, directory: string): Expansion {
+export function expandScript(name: string, scripts: Readonly<Record<string, string>>, directory: string): Expansion {
   const notes: string[] = [];
   let calls = 0;
   const parts = run(name, [], directory);
@@ -131,33 +131,33 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
     const split = splitChain(line);
     if (split === null || split.some((part) => STATEFUL.test(part)) || /\bnpm_|\bINIT_CWD\b/.test(line)) return whole;
     const found: Part[] = [];
-    let here = at;
-    for (const part of split.flatMap((each) => selected(each, path))) {
+    let cwd = at;
+    for (const part of split.flatMap((each) => expandPatterns(each, path))) {
       const moved = /^cd\s+(["']?)([\w@./-]+)\1$/.exec(part);
       if (moved !== null) {
-        const next = join(here, moved[2]!);
+        const next = join(cwd, moved[2]!);
         if (next === null) return whole;
-        here = next;
+        cwd = next;
         continue;
       }
       if (/^(?:echo\s[^$]*|true|:|date|pwd|clear|(?:node|npm) (?:-v|--version))$/.test(part)) continue;
-      const nested = here === at ? called(part) : null;
+      const nested = cwd === at ? calledScript(part) : null;
       if (nested === null || path.includes(nested) || path.length >= NESTING_MAX || (calls += 1) > CALLS_MAX) {
         if (writesFiles(part)) notes.push(`left out of ${script}, it writes files: ${part}`);
-        else if (ASKS_REGISTRY.test(part))
+        else if (QUERIES_REGISTRY.test(part))
           notes.push(`left out of ${script}, it contacts a registry, and checks have no network: ${part}`);
-        else found.push({ command: part, directory: here, script });
-      } else if (WRITER.test(nested)) {
+        else found.push({ command: part, directory: cwd, script });
+      } else if (NON_CHECK_SCRIPT.test(nested)) {
         notes.push(`left out of ${script}, it writes files or never exits: ${part}`);
       } else {
-        found.push(...run(nested, path, here));
+        found.push(...run(nested, path, cwd));
       }
     }
     return found;
   }
 
   /** Expands `run-s lint test:*` and `pnpm run /^test:/` to one call per script. Any other part is returned unchanged. */
-  function selected(part: string, path: readonly string[]): string[] {
+  function expandPatterns(part: string, path: readonly string[]): string[] {
     const [tool = '', ...rest] = words(part);
     const names = Object.keys(scripts).filter((each) => !path.includes(each));
     // Support only prefix patterns, so that a regular expression from the repository is never compiled.
@@ -174,12 +174,12 @@ export function expand(name: string, scripts: Readonly<Record<string, string>>, 
         : [names.filter((each) => each.startsWith(prefix))];
     const isPlain =
       groups.length > 0 &&
-      groups.every((group) => group.length > 0 && group.every((each) => /^[\w:.@/-]+$/.test(each) && !WRITER.test(each)));
+      groups.every((group) => group.length > 0 && group.every((each) => /^[\w:.@/-]+$/.test(each) && !NON_CHECK_SCRIPT.test(each)));
     return isPlain ? groups.flat().map((each) => `${tool === 'pnpm' ? tool : 'npm'} run ${each}`) : [part];
   }
 
   /** Returns the script that this part runs by name and without arguments, or null. */
-  function called(part: string): string | null {
+  function calledScript(part: string): string | null {
     const match =
       /^(npm|pnpm|yarn|bun)\s+(?:(?:run|run-script)\s+)?(?:(?:-s|--silent)\s+)?([\w:.@/-]+)(?:\s+(?:-s|--silent))?$/.exec(part);
     if (match === null) return null;
@@ -213,19 +213,19 @@ function join(base: string, to: string): string | null {
  * Rewrites a command so that it exits instead of watching and, if `nameTests` is set, prints test names. Returns null for a
  * server that never exits.
  */
-export function ending(command: string, nameTests: boolean): { readonly command: string; readonly note: string } | null {
+export function toOneShotCommand(command: string, nameTests: boolean): { readonly command: string; readonly note: string } | null {
   if (splitChain(command)?.length !== 1) return { command, note: '' };
-  const [name = '', ...rest] = program(command);
+  const [name = '', ...rest] = programArgs(command);
   const without = (pattern: RegExp): string => command.replaceAll(pattern, '$1').trim();
   let next = command;
   switch (name) {
     case 'vitest': {
-      const verb = rest[0] ?? '';
+      const subcommand = rest[0] ?? '';
       next = without(/(\s)(?:--watch|-w)(?=\s|$)/g).replaceAll(/\s{2,}/g, ' ');
-      if (verb === 'watch' || verb === 'dev') next = next.replace(/\bvitest\s+(?:watch|dev)\b/, 'vitest run');
-      else if (!/^(?:run|bench|list|related|init)$/.test(verb) && !rest.includes('--run'))
+      if (subcommand === 'watch' || subcommand === 'dev') next = next.replace(/\bvitest\s+(?:watch|dev)\b/, 'vitest run');
+      else if (!/^(?:run|bench|list|related|init)$/.test(subcommand) && !rest.includes('--run'))
         next = next.replace(/\bvitest\b/, 'vitest run');
-      if (nameTests && !/--reporter/.test(next) && verb !== 'bench') next = `${next} --reporter=verbose`;
+      if (nameTests && !/--reporter/.test(next) && subcommand !== 'bench') next = `${next} --reporter=verbose`;
       break;
     }
     case 'jest':
@@ -287,14 +287,14 @@ const STYLE_CHECKERS =
 
 /** Returns the program name if the line is one simple command, else ''. */
 function onlyProgram(command: string): string {
-  const [name = ''] = splitChain(command)?.length === 1 ? program(command) : [];
+  const [name = ''] = splitChain(command)?.length === 1 ? programArgs(command) : [];
   return name.slice(name.lastIndexOf('/') + 1);
 }
 
 /** True for a linter or formatter, which reads the code without running or building it. */
 export function checksStyle(command: string): boolean {
   const name = onlyProgram(command);
-  return STYLE_CHECKERS.test(name) || (name === 'cargo' && /^(?:fmt|clippy)$/.test(program(command)[1] ?? ''));
+  return STYLE_CHECKERS.test(name) || (name === 'cargo' && /^(?:fmt|clippy)$/.test(programArgs(command)[1] ?? ''));
 }
 
 /** True for a command that only reads files, such as `grep -q x README.md`. */
@@ -309,12 +309,12 @@ export function inspectsFiles(command: string): boolean {
 export function mayBuild(command: string): boolean {
   if (onlyProgram(command) === '') return true;
   if (/^(?:mypy|pyright|go vet|cargo check)(?: |$)/.test(command)) return false;
-  return !(checksStyle(command) || inspectsFiles(command) || kindOf(command, '') === 'tests' || command.includes('--noEmit'));
+  return !(checksStyle(command) || inspectsFiles(command) || classifyCommand(command, '') === 'tests' || command.includes('--noEmit'));
 }
 
 /** Classifies a command by its program or, failing that, by the name of its script. */
-export function kindOf(command: string, script: string): 'tests' | 'findings' | 'build' {
-  const [name = '', ...rest] = program(command);
+export function classifyCommand(command: string, script: string): 'tests' | 'findings' | 'build' {
+  const [name = '', ...rest] = programArgs(command);
   const base = name.slice(name.lastIndexOf('/') + 1);
   if (RUNNERS.test(base) || (/^mvnw?$/.test(base) && rest.some((word) => /^(?:test|verify)$/.test(word)))) return 'tests';
   if (/^(?:node|tsx|bun|deno|cargo|go)$/.test(base) && (rest.includes('--test') || rest[0] === 'test')) return 'tests';

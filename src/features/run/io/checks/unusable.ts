@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { isAbsolute } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import { aboutMissing, childEnv, type IgnoredFile, missingIgnored } from '../../adapters/environment/index.ts';
+import { formatMissingFilesHint, childEnv, type IgnoredFile, listMissingIgnoredFiles } from '../../adapters/environment/index.ts';
 import type { Checks, TreeOfRun } from './checker.ts';
 import { onPath } from './tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
-import { type Described, summary, type Verdict } from './verdicts.ts';
+import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
 import { WORKFLOW } from './workflows.ts';
 
 /** Variables that `--pass-env` cannot pass, or that differ in every process. */
@@ -21,19 +21,19 @@ const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD
 
 /** Diagnoses the verdicts of one activity. It lists the user's ignored files at most once, and only if a check failed. */
 export class Diagnosis {
-  readonly #of: TreeOfRun;
+  readonly #target: TreeOfRun;
   readonly #checks: Checks;
   readonly #io: ActivityIo;
   #ignored: Promise<readonly IgnoredFile[]> | null = null;
 
-  constructor(of: TreeOfRun, checks: Checks, io: ActivityIo) {
-    this.#of = of;
+  constructor(target: TreeOfRun, checks: Checks, io: ActivityIo) {
+    this.#target = target;
     this.#checks = checks;
     this.#io = io;
   }
 
   /** Returns why the check is unusable, or null if its verdict can be compared with another. */
-  async of(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
+  async diagnose(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
     const cause = (await this.outsideCode(verdict)) ?? withoutResult(verdict, spec);
     return cause === null ? null : { check: verdict.check, ...cause };
   }
@@ -42,29 +42,29 @@ export class Diagnosis {
   async outsideCode(verdict: Verdict): Promise<Cause | null> {
     // Skip checks with lint findings, which quote the code and could be mistaken for errors of the tool.
     if (verdict.status === 'green' || verdict.findings.some((finding) => !isLoadFailure(finding))) return null;
-    const given = this.#childEnv();
+    const passedEnv = this.#childEnv();
     return causeOutsideCode(verdict.clues ?? [], {
-      repository: this.#of.repository,
-      sandbox: this.#of.sandbox,
+      repository: this.#target.repository,
+      sandbox: this.#target.sandbox,
       access: this.#checks.options.access,
-      withheld: Object.keys(this.#checks.env).filter((name) => !Object.hasOwn(given, name) && !NOT_PASSABLE.test(name)),
+      withheld: Object.keys(this.#checks.env).filter((name) => !Object.hasOwn(passedEnv, name) && !NOT_PASSABLE.test(name)),
       ignored: async () => (await this.#ignoredFiles()).map(({ path }) => path),
     });
   }
 
   /** Returns a note about git-ignored files that the failing checks may need, even if their output names none. */
-  async aboutIgnoredFiles(verdicts: readonly Verdict[]): Promise<string[]> {
+  async ignoredFileNotes(verdicts: readonly Verdict[]): Promise<string[]> {
     const bad = verdicts.filter((verdict) => verdict.status !== 'green');
     if (bad.length === 0) return [];
     const ignored = await this.#ignoredFiles();
-    const said = bad.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
-    const named = ignored.filter((file) => said.includes(file.path.replace(/\/$/, '')));
-    const text = aboutMissing(named.length > 0 ? named : ignored);
+    const output = bad.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
+    const named = ignored.filter((file) => output.includes(file.path.replace(/\/$/, '')));
+    const text = formatMissingFilesHint(named.length > 0 ? named : ignored);
     return text === '' ? [] : [`${bad.map((verdict) => verdict.check).join(', ')}: failed in a fresh clone; ${text}`];
   }
 
   #ignoredFiles(): Promise<readonly IgnoredFile[]> {
-    return (this.#ignored ??= missingIgnored(this.#of.repository, this.#io.exec, this.#childEnv()));
+    return (this.#ignored ??= listMissingIgnoredFiles(this.#target.repository, this.#io.exec, this.#childEnv()));
   }
 
   #childEnv(): Record<string, string> {
@@ -76,19 +76,19 @@ export class Diagnosis {
  * Returns the program that a detected `make lint` or `just lint` is missing, if the user lacks it too and other checks run the
  * tests. The user did not configure that target, so it does not stop the run.
  */
-export async function absentLinter(verdict: Described, all: readonly Described[], path: string): Promise<string | null> {
+export async function absentLinter(verdict: VerdictWithSpec, all: readonly VerdictWithSpec[], path: string): Promise<string | null> {
   const program = missingProgram(verdict);
   if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
     return null;
-  const isThere = isAbsolute(program) ? existsSync(program) : await onPath(program, path);
-  return isTested(all) && !isThere ? program : null;
+  const isInstalled = isAbsolute(program) ? existsSync(program) : await onPath(program, path);
+  return isTested(all) && !isInstalled ? program : null;
 }
 
 /**
  * Whether an optional check is ignored because of its baseline result. A CI linter that already fails here uses different tools
  * or settings than in CI, so its new findings would not match CI's either.
  */
-export function isSetAside(baseline: Described): boolean {
+export function isSetAside(baseline: VerdictWithSpec): boolean {
   const { spec, status } = baseline;
   if (spec.optional !== true || status === 'green') return false;
   return isCiLinter(spec) || withoutResult(baseline, spec) !== null;
@@ -96,22 +96,22 @@ export function isSetAside(baseline: Described): boolean {
 
 /** Returns the baseline's note for a check that is ignored without stopping the run, or null for any other check. */
 export async function setAsideNote(
-  verdict: Described,
-  all: readonly Described[],
+  verdict: VerdictWithSpec,
+  all: readonly VerdictWithSpec[],
   diagnosis: Diagnosis,
   path: string,
 ): Promise<string | null> {
   const linter = await absentLinter(verdict, all, path);
   if (linter !== null) return `${verdict.check} does not judge changes in this run: ${linter} is not installed`;
   if (!isSetAside(verdict) || !(isCiLinter(verdict.spec) || isTested(all))) return null;
-  const problem = await diagnosis.of(verdict, verdict.spec);
+  const problem = await diagnosis.diagnose(verdict, verdict.spec);
   const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
   return `${verdict.check} does not judge changes until it passes. ${why}`;
 }
 
 const isCiLinter = ({ source, kind }: work.CheckSpec): boolean => WORKFLOW.test(source) && kind !== 'tests';
 
-function isTested(all: readonly Described[]): boolean {
+function isTested(all: readonly VerdictWithSpec[]): boolean {
   return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
 }
 
@@ -125,7 +125,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
       remedy: 'Use --check to name a command that exits, or raise its minutes: under checks: in skein.yaml',
     };
   if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
-  const { passed, failed } = summary(verdict);
+  const { passed, failed } = summarizeVerdict(verdict);
   const unloadable = verdict.findings.filter(isLoadFailure).length;
   // Some runners count a file that fails to load as a failing test.
   if (passed > 0 || failed > unloadable || verdict.findings.length > unloadable) return null;

@@ -30,7 +30,7 @@ export function verdictKey(parts: readonly (string | null)[]): string {
   return hash.digest('hex');
 }
 
-function sum(text: string): string {
+function checksum(text: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
@@ -48,9 +48,9 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
       if (!existsSync(join(directory, key))) return null; // misses are common, and this is much cheaper than a failed read
       try {
         const text = await readFile(join(directory, key), 'utf8');
-        const cut = text.indexOf('\n');
-        const body = text.slice(cut + 1);
-        return text.slice(0, cut) === `${key} ${sum(body)}` ? body : null;
+        const headerEnd = text.indexOf('\n');
+        const body = text.slice(headerEnd + 1);
+        return text.slice(0, headerEnd) === `${key} ${checksum(body)}` ? body : null;
       } catch {
         return null;
       }
@@ -59,7 +59,7 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
       if (body.length > VERDICT_BYTES_MAX) return false;
       try {
         mkdirSync(directory, { recursive: true });
-        writeAtomicSync(join(directory, key), `${key} ${sum(body)}\n${body}`);
+        writeAtomicSync(join(directory, key), `${key} ${checksum(body)}\n${body}`);
         return true;
       } catch {
         return false;

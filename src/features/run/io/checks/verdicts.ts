@@ -47,18 +47,18 @@ export async function readVerdicts(blobs: Blobs, blob: BlobRef): Promise<Verdict
   return JSON.parse((await blobs.get(blob)).toString('utf8')) as Verdict[];
 }
 
-export function testsIn(verdict: work.CheckVerdict, wanted: work.TestState): string[] {
+export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState): string[] {
   return Object.entries(verdict.tests ?? {}).flatMap(([test, state]) => (state === wanted ? [test] : []));
 }
 
-export function summary(verdict: work.CheckVerdict): work.VerdictSummary {
+export function summarizeVerdict(verdict: work.CheckVerdict): work.VerdictSummary {
   return {
     check: verdict.check,
     status: verdict.status,
     cause: verdict.cause,
-    passed: verdict.counts?.passed ?? testsIn(verdict, 'pass').length,
-    failed: verdict.counts?.failed ?? testsIn(verdict, 'fail').length,
-    skipped: verdict.counts?.skipped ?? testsIn(verdict, 'skip').length,
+    passed: verdict.counts?.passed ?? testsInState(verdict, 'pass').length,
+    failed: verdict.counts?.failed ?? testsInState(verdict, 'fail').length,
+    skipped: verdict.counts?.skipped ?? testsInState(verdict, 'skip').length,
     findings: verdict.findings.length,
     durationMs: verdict.durationMs,
     cached: verdict.cached,
@@ -66,13 +66,13 @@ export function summary(verdict: work.CheckVerdict): work.VerdictSummary {
 }
 
 /** The verdict of a check that was never started. */
-export function notRun(cause: string, tail: string = '', durationMs: number = 0): Omit<work.CheckVerdict, 'check'> {
+export function notRunVerdict(cause: string, tail: string = '', durationMs: number = 0): Omit<work.CheckVerdict, 'check'> {
   const nothing = { exitCode: null, tests: null, counts: null, findings: [], cached: false, output: null };
   return { ...nothing, status: 'unavailable', cause: cause.slice(0, 500), durationMs, tail: tail.slice(-4096) };
 }
 
 /** Lists what differs between two sets of verdicts: `check: test` if the tests have names, otherwise the check. */
-export function differences(a: readonly work.CheckVerdict[], b: readonly work.CheckVerdict[]): readonly string[] {
+export function verdictDifferences(a: readonly work.CheckVerdict[], b: readonly work.CheckVerdict[]): readonly string[] {
   const found: string[] = [];
   for (const [index, one] of a.entries()) {
     const other = b[index]!;
@@ -93,4 +93,4 @@ export function differences(a: readonly work.CheckVerdict[], b: readonly work.Ch
   return found;
 }
 
-export type Described = Verdict & { readonly spec: work.CheckSpec };
+export type VerdictWithSpec = Verdict & { readonly spec: work.CheckSpec };

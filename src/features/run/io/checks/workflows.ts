@@ -17,7 +17,7 @@ export const WORKFLOW: RegExp = /^(?:\.(?:github|gitea|forgejo)\/workflows\/[^/]
 const FILES_MAX = 40;
 const TEXT_MAX = 256 * 1024;
 const VARIANTS_MAX = 32;
-const DELIVERS = /deploy|publish|release/i;
+const DEPLOYMENT_NAME = /deploy|publish|release/i;
 const ON_CHANGE = /^(?:push|pull_request|merge_group|workflow_call)$/;
 /** Lines that change the shell's state, so that later lines cannot run on their own. */
 const SHELL_STATE = /^(?:export|source|\.|eval|pushd|if|for|while|until|case|function)\s|^\w+=\S*$|^\w+=["'$]|<<|[{(]$/;
@@ -51,10 +51,10 @@ function actionSteps(file: string, workflow: Table): Step[] {
   const push = table(table(on).push);
   const onlyTags = push.tags !== undefined && push.branches === undefined;
   if (!events.some((event) => ON_CHANGE.test(event) && !(event === 'push' && onlyTags))) return [];
-  if (DELIVERS.test(posix.basename(file)) && !events.includes('pull_request')) return [];
+  if (DEPLOYMENT_NAME.test(posix.basename(file)) && !events.includes('pull_request')) return [];
   return Object.entries(table(workflow.jobs)).flatMap(([id, value]) => {
     const job = table(value);
-    if (DELIVERS.test(id) || job.environment !== undefined) return [];
+    if (DEPLOYMENT_NAME.test(id) || job.environment !== undefined) return [];
     return (Array.isArray(job.steps) ? job.steps : []).map(table).flatMap((step) => {
       const script = typeof step.run === 'string' ? step.run : ACTIONS[texts(step.uses)[0]?.split('@')[0] ?? ''];
       if (typeof script !== 'string') return [];
@@ -69,7 +69,7 @@ function actionSteps(file: string, workflow: Table): Step[] {
       });
       const directory = texts(run['working-directory'])[0] ?? '';
       return variants(script, table(table(job.strategy).matrix)).flatMap((text) =>
-        commandsOf(text, { file, directory, obstacle }),
+        splitSteps(text, { file, directory, obstacle }),
       );
     });
   });
@@ -78,14 +78,14 @@ function actionSteps(file: string, workflow: Table): Step[] {
 function gitlabSteps(file: string, workflow: Table): Step[] {
   return Object.entries(workflow).flatMap(([id, value]) => {
     const job = table(value);
-    if (id.startsWith('.') || DELIVERS.test(`${id} ${texts(job.stage).join()}`) || job.environment !== undefined) return [];
+    if (id.startsWith('.') || DEPLOYMENT_NAME.test(`${id} ${texts(job.stage).join()}`) || job.environment !== undefined) return [];
     const obstacle = firstObstacle({
       'needs secrets': job.secrets !== undefined || job.id_tokens !== undefined,
       'needs a service': (job.services ?? workflow.services) !== undefined,
       'may fail in CI': job.allow_failure === true,
       'runs only under a condition': job.when === 'manual',
     });
-    return commandsOf(texts(job.script).join('\n'), { file, directory: '', obstacle });
+    return splitSteps(texts(job.script).join('\n'), { file, directory: '', obstacle });
   });
 }
 
@@ -103,7 +103,7 @@ function variants(script: string, matrix: Table): string[] {
   return values.map((value) => text.replaceAll(expression, () => value));
 }
 
-function commandsOf(script: string, start: Omit<Step, 'command'>): Step[] {
+function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
   let { directory, obstacle } = start;
   const steps: Step[] = [];
   const lines = script.replaceAll(/\\\r?\n\s*/g, '').split('\n');
@@ -112,9 +112,9 @@ function commandsOf(script: string, start: Omit<Step, 'command'>): Step[] {
     for (const command of splitChain(line) ?? [line]) {
       const moved = /^cd\s+(\S+)$/.exec(command)?.[1];
       if (moved !== undefined) directory = moved.startsWith('/') ? moved : posix.join(directory, moved);
-      const place = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
-      if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(place)) obstacle ||= "depends on CI's shell or variables";
-      if (moved === undefined) steps.push({ file: start.file, command, directory: place, obstacle });
+      const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
+      if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) obstacle ||= "depends on CI's shell or variables";
+      if (moved === undefined) steps.push({ file: start.file, command, directory: normalized, obstacle });
     }
   }
   return steps;

@@ -4,16 +4,16 @@ import { basename, resolve, sep } from 'node:path';
 
 /** Call this before the check starts, and call the returned function after it ends. */
 export async function watchFiles(patterns: readonly string[], cwd: string, clone: string): Promise<() => Promise<string[]>> {
-  const before = await stampsOf(patterns, cwd, clone);
+  const before = await readFileStamps(patterns, cwd, clone);
   return async () =>
-    [...(await stampsOf(patterns, cwd, clone))].flatMap(([path, stamp]) => (before.get(path) === stamp ? [] : path));
+    [...(await readFileStamps(patterns, cwd, clone))].flatMap(([path, stamp]) => (before.get(path) === stamp ? [] : path));
 }
 
 /**
  * Records the inode, size and ctime of matching regular files. This process is not sandboxed, so files outside the clone are
  * skipped.
  */
-async function stampsOf(patterns: readonly string[], cwd: string, clone: string): Promise<Map<string, string>> {
+async function readFileStamps(patterns: readonly string[], cwd: string, clone: string): Promise<Map<string, string>> {
   const stamps = new Map<string, string>();
   const inside = (await realpath(clone)) + sep;
   const exclude = (path: string): boolean => /^(?:node_modules|\.git)$/.test(basename(path));

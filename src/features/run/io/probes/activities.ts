@@ -8,11 +8,11 @@ import { basename, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { lineSplitter } from '../../adapters/agents/lines.ts';
-import { type Checkout, type Checks, readVerdicts, type RunCheck, textCache, Trees, verdictKey } from '../checks/index.ts';
+import { type Checkout, type Checks, readVerdicts, type RunCheckOptions, textCache, TreeEditor, verdictKey } from '../checks/index.ts';
 import { childEnv, languageEnv } from '../../adapters/environment/index.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { affected, slowChecks, tracked, UNTESTED } from './affected-tests.ts';
+import { runAffectedTests, slowChecks, listTrackedFiles, UNTESTED } from './affected-tests.ts';
 import { readJudgeAnswer, readProbeLine } from './line.ts';
 
 const FINDINGS_MAX = 500;
@@ -36,7 +36,7 @@ export interface Attributes {
   readonly text: string;
 }
 
-export interface ProbeNeeds {
+export interface ProbeDependencies {
   readonly checks: Checks;
   readonly places: Places;
   /** Returns the environment variables with the socket paths of the run's services. */
@@ -55,12 +55,12 @@ export interface ProbeNeeds {
 }
 
 /** Returns the directory where probes leave files for agents and judges. It is deleted together with the run's clones. */
-export function sharedOf(places: Places, run: string): string {
+export function sharedDirectory(places: Places, run: string): string {
   return join(places.workspaces(run), 'shared');
 }
 
 /** A cached probe result. */
-interface Kept {
+interface CachedProbeResult {
   readonly result: work.ProbeResult;
   /** The time limit that the probe had, in ms. */
   readonly allowed: number;
@@ -70,25 +70,25 @@ interface Kept {
  * A cached result with notes is usually incomplete for lack of time. The probe is rerun if its time limit has grown by this
  * factor.
  */
-const MORE_TIME = 1.25;
+const RERUN_TIME_FACTOR = 1.25;
 
-export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePayload, work.ProbeResult> {
+export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.ProbePayload, work.ProbeResult> {
   return async (payload, io) => {
     const began = performance.now();
     const { probe } = payload;
-    const changes = await changesOf(payload.repository, payload.commit, io);
-    const key = await keyOf(payload, changes, needs, io);
+    const changes = await recentChangeCounts(payload.repository, payload.commit, io);
+    const key = await probeCacheKey(payload, changes, deps, io);
     const timeoutMs = Math.min(probe.timeout, Math.max(1000, payload.budget));
-    const kept = key === null ? null : await textCache(needs.places.verdicts).get(key);
-    if (kept !== null) {
-      const { result: answer, allowed } = JSON.parse(kept) as Kept;
-      if (answer.notes.length === 0 || timeoutMs < allowed * MORE_TIME) {
-        for (const finding of answer.findings) needs.onFinding?.(probe.name, finding);
+    const cached = key === null ? null : await textCache(deps.places.verdicts).get(key);
+    if (cached !== null) {
+      const { result: answer, allowed } = JSON.parse(cached) as CachedProbeResult;
+      if (answer.notes.length === 0 || timeoutMs < allowed * RERUN_TIME_FACTOR) {
+        for (const finding of answer.findings) deps.onFinding?.(probe.name, finding);
         return { ...answer, durationMs: Math.round(performance.now() - began) };
       }
     }
-    const shared = await made(sharedOf(needs.places, payload.run));
-    const { result, broke } = await needs.checks.within(
+    const shared = await ensureDirectory(sharedDirectory(deps.places, payload.run));
+    const { result, broke: crashed } = await deps.checks.withCheckout(
       payload,
       `probe ${probe.name}`,
       io,
@@ -98,7 +98,7 @@ export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePay
           goal: probe.goal,
           argument: probe.argument,
           workspace: checkout.directory,
-          files: await handWritten(checkout.directory, needs, options),
+          files: await listHandWritten(checkout.directory, deps, options),
           checks: payload.checks,
           baseline: JSON.parse((await io.blobs.get(payload.baseline)).toString('utf8')) as work.CheckVerdict[],
           changes,
@@ -106,11 +106,11 @@ export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePay
           deadline: Date.now() + timeoutMs,
           sandbox: payload.sandbox,
         };
-        const found = new Found(probe, needs);
+        const found = new ProbeOutput(probe, deps);
         const lines = lineSplitter((line) => found.add(line));
-        const ran = await program(probe.argv, checkout, options, {
+        const ran = await runGoalProgram(probe.argv, checkout, options, {
           file: ['SKEIN_PROBE_FILE', question],
-          variables: await needs.services(),
+          variables: await deps.services(),
           timeoutMs: timeoutMs + 2000, // the probe knows its deadline and should exit by itself
           writable: [shared],
           onStdout: (chunk) => lines.push(chunk),
@@ -123,30 +123,30 @@ export function probeActivity(needs: ProbeNeeds): ActivityFunction<work.ProbePay
         };
       },
     );
-    if (key !== null && !broke)
-      await textCache(needs.places.verdicts).put(key, JSON.stringify({ result, allowed: timeoutMs } satisfies Kept));
+    if (key !== null && !crashed)
+      await textCache(deps.places.verdicts).put(key, JSON.stringify({ result, allowed: timeoutMs } satisfies CachedProbeResult));
     return result;
   };
 }
 
 /** Returns the cache key of a probe's result, or null if the probe must always run. */
-async function keyOf(
+async function probeCacheKey(
   payload: work.ProbePayload,
   changes: Readonly<Record<string, number>>,
-  needs: ProbeNeeds,
+  deps: ProbeDependencies,
   io: ActivityIo,
 ): Promise<string | null> {
   const { probe } = payload;
   if (!probe.keeps) return null;
-  const checks = await needs.checks.keys(payload, payload.checks, io);
-  const words = [probe.name, probe.goal, probe.argument, ...probe.argv, needs.version];
+  const checks = await deps.checks.keys(payload, payload.checks, io);
+  const words = [probe.name, probe.goal, probe.argument, ...probe.argv, deps.version];
   return verdictKey(['probe answer', JSON.stringify([words, changes]), payload.tree, payload.sandbox, ...checks]);
 }
 
 /** Accumulates a probe's output line by line, so that the results of an interrupted probe are kept. */
-class Found {
+class ProbeOutput {
   readonly #probe: work.ProbeSpec;
-  readonly #says: Pick<ProbeNeeds, 'onFinding' | 'onProgress'>;
+  readonly #listeners: Pick<ProbeDependencies, 'onFinding' | 'onProgress'>;
   readonly #findings: work.Finding[] = [];
   readonly #tasks: work.TaskSpec[] = [];
   readonly #measures: work.Measure[] = [];
@@ -154,19 +154,19 @@ class Found {
   #more = 0;
   #bad = '';
 
-  constructor(probe: work.ProbeSpec, says: Pick<ProbeNeeds, 'onFinding' | 'onProgress'>) {
+  constructor(probe: work.ProbeSpec, listeners: Pick<ProbeDependencies, 'onFinding' | 'onProgress'>) {
     this.#probe = probe;
-    this.#says = says;
+    this.#listeners = listeners;
   }
 
   add(text: string): void {
     const line = readProbeLine(text, this.#probe.goal);
     if (line === null) return;
-    if (line.kind === 'progress') this.#says.onProgress?.(this.#probe.name, line.done, line.of);
+    if (line.kind === 'progress') this.#listeners.onProgress?.(this.#probe.name, line.done, line.of);
     else if (line.kind === 'bad') this.#bad ||= line.why;
     else if (line.kind === 'finding' && this.#findings.length < FINDINGS_MAX) {
       this.#findings.push(line.finding);
-      this.#says.onFinding?.(this.#probe.name, line.finding);
+      this.#listeners.onFinding?.(this.#probe.name, line.finding);
     } else if (line.kind === 'task' && this.#tasks.length < TASKS_MAX) this.#tasks.push(line.task);
     else if (line.kind === 'measure' && this.#measures.length < MEASURES_MAX) this.#measures.push(line.measure);
     else if (line.kind === 'note' && this.#notes.length < NOTES_MAX) this.#notes.push(line.note);
@@ -174,13 +174,13 @@ class Found {
   }
 
   result(ran: ExecResult, durationMs: number): work.ProbeResult {
-    const said = ran.stderr.toString('utf8').trim().slice(-1000);
+    const stderr = ran.stderr.toString('utf8').trim().slice(-1000);
     if (ran.ended === 'not-started')
       throw new ActivityError(`probe ${this.#probe.name} did not start: ${ran.error}`, { retryable: ran.retryable ?? false });
     const notes = [...this.#notes];
     if (ran.ended === 'timed-out') notes.push('it reached its time limit, so its results are incomplete');
     else if (ran.exitCode !== 0) {
-      const why = `probe ${this.#probe.name} ended with ${ran.exitCode ?? ran.ended}: ${said}`;
+      const why = `probe ${this.#probe.name} ended with ${ran.exitCode ?? ran.ended}: ${stderr}`;
       if (this.#findings.length + this.#tasks.length + this.#measures.length === 0)
         throw new ActivityError(why, { retryable: ran.retryable ?? false });
       notes.push(why);
@@ -198,13 +198,13 @@ class Found {
 }
 
 /** Runs the task's judge and the affected tests on a candidate change, before the full checks. */
-export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload, work.VetResult> {
+export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetPayload, work.VetResult> {
   return async (payload, io) => {
     const began = performance.now();
-    const judges = payload.task.judge.length > 0;
+    const hasJudge = payload.task.judge.length > 0;
     // Skip the tests if derived files must be regenerated first, since they may depend on them.
     const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
-    if (!judges && slow.length === 0)
+    if (!hasJudge && slow.length === 0)
       return {
         closed: [],
         more: 0,
@@ -213,36 +213,36 @@ export function vetActivity(needs: ProbeNeeds): ActivityFunction<work.VetPayload
         testFiles: 0,
         durationMs: Math.round(performance.now() - began),
       };
-    const seen = await needs.checks.within(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
+    const outcome = await deps.checks.withCheckout(payload, 'vet', io, async (checkout, options, { failed, problem }) => {
       // Leave setup and dependency problems for the full checks to report.
-      if (!judges && (failed !== null || problem !== null)) return { ...NOTHING, testFiles: 0 };
+      if (!hasJudge && (failed !== null || problem !== null)) return { ...NOT_JUDGED, testFiles: 0 };
       if (failed !== null) throw new ActivityError(failed.cause, { retryable: false });
-      const judged = judges ? await judge(payload, needs, io, checkout, options) : NOTHING;
+      const judged = hasJudge ? await judge(payload, deps, io, checkout, options) : NOT_JUDGED;
       // If the judge rejects the change or finds that it fixes nothing, there is no need to run tests.
-      const over = judged.violations.length > 0 || (judges && judged.closed.length === 0);
-      const tested = over || problem !== null ? UNTESTED : await affected(payload, slow, needs.checks, checkout, options, io);
+      const isDecided = judged.violations.length > 0 || (hasJudge && judged.closed.length === 0);
+      const tested = isDecided || problem !== null ? UNTESTED : await runAffectedTests(payload, slow, deps.checks, checkout, options, io);
       return { ...judged, violations: [...judged.violations, ...tested.violations], testFiles: tested.files };
     });
     if (io.signal.aborted) throw new ActivityError(`vetting of ${payload.task.id} was cancelled`, { retryable: true });
-    const failure = seen.violations.length === 0 ? '' : needs.failureText(seen.violations).slice(0, FAILURE_MAX);
-    return { ...seen, failure, durationMs: Math.round(performance.now() - began) };
+    const failure = outcome.violations.length === 0 ? '' : deps.failureText(outcome.violations).slice(0, FAILURE_MAX);
+    return { ...outcome, failure, durationMs: Math.round(performance.now() - began) };
   };
 }
 
 type Judged = Pick<work.VetResult, 'closed' | 'more' | 'violations'>;
-const NOTHING: Judged = { closed: [], more: 0, violations: [] };
+const NOT_JUDGED: Judged = { closed: [], more: 0, violations: [] };
 
 async function judge(
   payload: work.VetPayload,
-  needs: ProbeNeeds,
+  deps: ProbeDependencies,
   io: ActivityIo,
   checkout: Checkout,
-  options: RunCheck,
+  options: RunCheckOptions,
 ): Promise<Judged> {
   const { task } = payload;
-  const shared = await made(sharedOf(needs.places, payload.run));
-  const base = { ...payload, tree: await (await Trees.open(io, needs.places, payload)).treeOf(payload.base) };
-  return needs.checks.within(base, 'vet base', io, async (before) => {
+  const shared = await ensureDirectory(sharedDirectory(deps.places, payload.run));
+  const base = { ...payload, tree: await (await TreeEditor.open(io, deps.places, payload)).readTreeId(payload.base) };
+  return deps.checks.withCheckout(base, 'vet base', io, async (before) => {
     const question: work.JudgeQuestion = {
       workspace: checkout.directory,
       base: before.directory,
@@ -250,9 +250,9 @@ async function judge(
       paths: payload.paths,
       shared,
     };
-    const result = await program(task.judge, checkout, options, {
+    const result = await runGoalProgram(task.judge, checkout, options, {
       file: ['SKEIN_JUDGE_FILE', question],
-      variables: await needs.services(),
+      variables: await deps.services(),
       timeoutMs: JUDGE_MS_MAX,
       writable: [],
       readable: [before.directory],
@@ -263,9 +263,9 @@ async function judge(
     const answer = result.exitCode === 0 ? readJudgeAnswer(result.stdout.toString('utf8')) : null;
     if (answer === null) {
       // If the judge fails, reject the change rather than let it land unjudged.
-      const said = result.stderr.toString('utf8').trim().slice(-500);
+      const stderr = result.stderr.toString('utf8').trim().slice(-500);
       const how = result.ended === 'exit' ? `exit code ${result.exitCode}` : result.ended;
-      return { ...NOTHING, violations: [{ rule: 'refused-by-judge', detail: `it could not be judged (${how}): ${said}` }] };
+      return { ...NOT_JUDGED, violations: [{ rule: 'refused-by-judge', detail: `it could not be judged (${how}): ${stderr}` }] };
     }
     const violations: work.Violation[] = answer.refused.map(({ rule, detail }) => ({
       rule: 'refused-by-judge',
@@ -275,7 +275,7 @@ async function judge(
   });
 }
 
-interface Wish {
+interface ProgramOptions {
   readonly file: readonly [variable: string, question: unknown];
   readonly variables: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
@@ -285,11 +285,11 @@ interface Wish {
 }
 
 /** Runs a goal's program at the root of a checkout. Its input is written to a file that an environment variable names. */
-async function program(
+async function runGoalProgram(
   argv: readonly string[],
   { directory, source, temp, dependencies }: Checkout,
-  options: RunCheck,
-  { file: [variable, question], variables, timeoutMs, writable, readable = [], onStdout }: Wish,
+  options: RunCheckOptions,
+  { file: [variable, question], variables, timeoutMs, writable, readable = [], onStdout }: ProgramOptions,
 ): Promise<ExecResult> {
   const file = join(temp, `${variable.toLowerCase()}.json`);
   await writeFile(file, JSON.stringify(question));
@@ -322,28 +322,28 @@ async function program(
 }
 
 /** Lists the tracked files that are hand-written, judging by their names, first lines and `.gitattributes`. */
-async function handWritten(directory: string, needs: ProbeNeeds, options: RunCheck): Promise<string[]> {
-  const paths = await tracked(directory, options);
+async function listHandWritten(directory: string, deps: ProbeDependencies, options: RunCheckOptions): Promise<string[]> {
+  const paths = await listTrackedFiles(directory, options);
   const attributes: Attributes[] = [];
   for (const path of paths.filter((each) => basename(each) === '.gitattributes'))
     attributes.push({
       directory: path.slice(0, -'.gitattributes'.length).replace(/\/$/, ''),
-      text: await headOf(join(directory, path), ATTRIBUTES_BYTES),
+      text: await readHead(join(directory, path), ATTRIBUTES_BYTES),
     });
-  const byPeople = needs.handWritten(paths, attributes);
+  const isHandWritten = deps.handWritten(paths, attributes);
   const found: string[] = [];
   for (const path of paths.slice(0, FILES_MAX)) {
-    if (byPeople(path, '') && byPeople(path, await headOf(join(directory, path), HEAD_BYTES))) found.push(path);
+    if (isHandWritten(path, '') && isHandWritten(path, await readHead(join(directory, path), HEAD_BYTES))) found.push(path);
   }
   return found;
 }
 
 /** Counts the commits that changed each file in the last 90 days. Returns no counts if git fails. */
-async function changesOf(repository: string, commit: string, io: ActivityIo): Promise<Record<string, number>> {
+async function recentChangeCounts(repository: string, commit: string, io: ActivityIo): Promise<Record<string, number>> {
   const env = { PATH: process.env.PATH ?? '', LC_ALL: 'C', GIT_OPTIONAL_LOCKS: '0' };
   const bounds = { timeoutMs: 20_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
-  const lately = ['--since=90.days', '--no-merges', '--max-count=5000', '--name-only', '--no-ext-diff', '--format=', '-z'];
-  const log = await io.exec(['git', 'log', ...lately, commit], { cwd: repository, env, ...bounds, plumbing: true });
+  const logOptions = ['--since=90.days', '--no-merges', '--max-count=5000', '--name-only', '--no-ext-diff', '--format=', '-z'];
+  const log = await io.exec(['git', 'log', ...logOptions, commit], { cwd: repository, env, ...bounds, plumbing: true });
   if (log.ended !== 'exit' || log.exitCode !== 0) return {};
   const counts = new Map<string, number>();
   for (const path of log.stdout
@@ -354,7 +354,7 @@ async function changesOf(repository: string, commit: string, io: ActivityIo): Pr
   return Object.fromEntries([...counts].toSorted((a, b) => b[1] - a[1]).slice(0, CHANGED_MAX));
 }
 
-async function headOf(path: string, bytes: number): Promise<string> {
+async function readHead(path: string, bytes: number): Promise<string> {
   const file = await open(path).catch(() => null); // a submodule or a dangling link
   if (file === null) return '';
   try {
@@ -367,7 +367,7 @@ async function headOf(path: string, bytes: number): Promise<string> {
   }
 }
 
-async function made(directory: string): Promise<string> {
+async function ensureDirectory(directory: string): Promise<string> {
   await mkdir(directory, { recursive: true });
   return realpath(directory);
 }

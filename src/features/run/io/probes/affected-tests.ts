@@ -10,33 +10,33 @@ import {
   affectedTests,
   type Checkout,
   type Checks,
-  type Described,
+  type VerdictWithSpec,
   moduleGraph,
   narrow,
   runCheck,
-  type RunCheck,
+  type RunCheckOptions,
   runnerOf,
   testFiles,
-  testsIn,
-  Trees,
+  testsInState,
+  TreeEditor,
   type Verdict,
 } from '../checks/index.ts';
 
-const WHOLE_MS = 5000; // a faster test check is only run in full
-const PART_MAX = 0.5; // skip the early run if more than this share of the test files is affected
+const SLOW_CHECK_MS = 5000; // a faster test check is only run in full
+const AFFECTED_SHARE_MAX = 0.5; // skip the early run if more than this share of the test files is affected
 const VIOLATIONS_MAX = 20;
 const LISTING_BYTES = 32 * 1024 * 1024;
 /** If one of these files changed, the baseline's test commands may no longer apply. */
 const DEFINES_COMMANDS = /(?:^|\/)(?:package\.json|[^/]*\.config\.[^/]+|\.[^/]*rc(?:\.[^/]+)?)$/;
 
 /** Returns the baseline verdicts of the checks that are slow enough for a partial run to pay off. */
-export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline: readonly Verdict[]): Described[] {
+export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline: readonly Verdict[]): VerdictWithSpec[] {
   // If checks must run serially, a concurrent run could cause failures that would be blamed on the change.
   if (serial || paths.some((path) => DEFINES_COMMANDS.test(path))) return [];
   return baseline.flatMap((verdict) => {
     const spec = verdict.spec ?? checks.find(({ name }) => name === verdict.check);
-    const pays = spec?.kind === 'tests' && verdict.status === 'green' && verdict.durationMs > WHOLE_MS && runnerOf(spec) !== null;
-    return pays ? [{ ...verdict, spec }] : [];
+    const isWorthwhile = spec?.kind === 'tests' && verdict.status === 'green' && verdict.durationMs > SLOW_CHECK_MS && runnerOf(spec) !== null;
+    return isWorthwhile ? [{ ...verdict, spec }] : [];
   });
 }
 
@@ -50,38 +50,38 @@ export const UNTESTED: Tested = { files: 0, violations: [] };
  * Runs the affected tests if they are few. A test counts as a violation if it fails twice with the change and passes on the
  * change's base.
  */
-export async function affected(
+export async function runAffectedTests(
   payload: work.VetPayload,
-  slow: readonly Described[],
+  slow: readonly VerdictWithSpec[],
   checks: Checks,
   checkout: Checkout,
-  options: RunCheck,
+  options: RunCheckOptions,
   io: ActivityIo,
 ): Promise<Tested> {
   if (slow.length === 0) return UNTESTED;
   const read = (path: string): Promise<string | null> => readFile(join(checkout.directory, path), 'utf8').catch(() => null);
-  const files = await tracked(checkout.directory, options);
+  const files = await listTrackedFiles(checkout.directory, options);
   const graph = await moduleGraph(files, read);
   const violations: work.Violation[] = [];
   let ran = 0;
   for (const before of slow) {
     const { spec } = before;
     const tests = testFiles(spec, files);
-    const seeing = tests === null ? null : affectedTests(graph, tests, payload.paths).tests;
-    if (tests === null || seeing === null || seeing.length === 0 || seeing.length > tests.length * PART_MAX) continue;
-    const command = narrow(spec, seeing);
+    const affectedFiles = tests === null ? null : affectedTests(graph, tests, payload.paths).tests;
+    if (tests === null || affectedFiles === null || affectedFiles.length === 0 || affectedFiles.length > tests.length * AFFECTED_SHARE_MAX) continue;
+    const command = narrow(spec, affectedFiles);
     if (command === null) continue;
-    ran += seeing.length;
+    ran += affectedFiles.length;
     const part = { ...spec, command };
-    const failing = testsIn(await runCheck(part, checkout, options), 'fail').filter(
+    const failing = testsInState(await runCheck(part, checkout, options), 'fail').filter(
       (name) => before.tests?.[name] === 'pass' && !payload.unstable.includes(`${spec.name}: ${name}`),
     );
     if (failing.length === 0) continue;
     const again = await runCheck(part, checkout, options);
     // Confirm on the change's base. The baseline may be newer than it, and a partial run may lack a step that only the full check
     // performs.
-    const tree = await (await Trees.open(io, checks.options.places, payload)).treeOf(payload.base);
-    const [base] = (await checks.fresh({ ...payload, tree }, [part], 'vet base', io)).verdicts;
+    const tree = await (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(payload.base);
+    const [base] = (await checks.runFresh({ ...payload, tree }, [part], 'vet base', io)).verdicts;
     for (const name of failing)
       if (again.tests?.[name] === 'fail' && base!.tests?.[name] === 'pass' && violations.length < VIOLATIONS_MAX)
         violations.push({ rule: 'affected-test-failed', detail: `${spec.name}: ${name}` });
@@ -90,7 +90,7 @@ export async function affected(
 }
 
 /** Lists the checkout's tracked regular files, without links and submodules. */
-export async function tracked(directory: string, options: RunCheck): Promise<readonly string[]> {
+export async function listTrackedFiles(directory: string, options: RunCheckOptions): Promise<readonly string[]> {
   const env = { PATH: options.env.PATH ?? '', LC_ALL: 'C' };
   const bounds = { timeoutMs: 60_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
   const listed = await options.exec(['git', 'ls-files', '-s', '-z'], { cwd: directory, env, ...bounds, plumbing: true });

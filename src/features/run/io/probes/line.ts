@@ -11,7 +11,7 @@ const ITEMS_MAX = 500;
 const REFUSED_MAX = 20; // the first few reasons are enough to reject a change
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 
-export type ReadLine =
+export type ParsedProbeLine =
   | { readonly kind: 'finding'; readonly finding: work.Finding }
   | { readonly kind: 'task'; readonly task: work.TaskSpec }
   | { readonly kind: 'measure'; readonly measure: work.Measure }
@@ -21,9 +21,9 @@ export type ReadLine =
   | { readonly kind: 'bad'; readonly why: string };
 
 /** Parses one line of a probe's output. Returns null for an empty line. */
-export function readProbeLine(text: string, goal: string): ReadLine | null {
+export function readProbeLine(text: string, goal: string): ParsedProbeLine | null {
   if (text.trim() === '') return null;
-  const line = parsed(text);
+  const line = parseJsonObject(text);
   if (line === null) return { kind: 'bad', why: `not a JSON object: ${text.slice(0, 100)}` };
   if (typeof line.note === 'string') return { kind: 'note', note: line.note.slice(0, DETAIL_MAX) };
   if (isObject(line.progress)) {
@@ -39,7 +39,7 @@ export function readProbeLine(text: string, goal: string): ReadLine | null {
   return { kind: 'bad', why: `neither finding, task, measure nor note: ${text.slice(0, 100)}` };
 }
 
-function finding(value: Record<string, unknown>): ReadLine {
+function finding(value: Record<string, unknown>): ParsedProbeLine {
   const { kind, title, detail = '', path = null, line = null, show } = value;
   if (typeof kind !== 'string' || !/^[a-z][a-z-]{0,39}$/.test(kind))
     return { kind: 'bad', why: 'a finding whose kind is not a lower-case word' };
@@ -58,16 +58,16 @@ function finding(value: Record<string, unknown>): ReadLine {
   };
 }
 
-function measure(value: Record<string, unknown>): ReadLine {
+function measure(value: Record<string, unknown>): ParsedProbeLine {
   const { name, value: number, unit = '', text } = value;
   if (typeof name !== 'string' || !/^[a-z][a-z-]{0,59}$/.test(name)) return { kind: 'bad', why: 'a measure without a name' };
   if (typeof number !== 'number' || !Number.isSafeInteger(Math.round(number)) || typeof text !== 'string')
     return { kind: 'bad', why: `the measure ${name} has no number or no text` };
-  const said = typeof unit === 'string' ? unit.slice(0, 20) : '';
-  return { kind: 'measure', measure: { name, value: Math.round(number), unit: said, text: oneLine(text).slice(0, TITLE_MAX) } };
+  const unitText = typeof unit === 'string' ? unit.slice(0, 20) : '';
+  return { kind: 'measure', measure: { name, value: Math.round(number), unit: unitText, text: oneLine(text).slice(0, TITLE_MAX) } };
 }
 
-function task(value: Record<string, unknown>, goal: string): ReadLine {
+function task(value: Record<string, unknown>, goal: string): ParsedProbeLine {
   const title = typeof value.title === 'string' ? oneLine(value.title).slice(0, TITLE_MAX) : '';
   const spec = {
     needs: [],
@@ -89,7 +89,7 @@ function task(value: Record<string, unknown>, goal: string): ReadLine {
 /** Returns null if the output is not a valid answer. */
 export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly more: number }) | null {
   if (output.length > ANSWER_BYTES_MAX) return null;
-  const answer = parsed(output);
+  const answer = parseJsonObject(output);
   if (answer === null || !Array.isArray(answer.closed) || !Array.isArray(answer.refused)) return null;
   const closed = [...new Set(answer.closed.filter((item) => typeof item === 'string').map((item) => item.slice(0, ITEM_MAX)))];
   const refused = answer.refused
@@ -100,7 +100,7 @@ export function readJudgeAnswer(output: string): (work.JudgeAnswer & { readonly 
   return { closed: closed.toSorted().slice(0, ITEMS_MAX), more: Math.max(0, closed.length - ITEMS_MAX), refused };
 }
 
-function parsed(text: string): Record<string, unknown> | null {
+function parseJsonObject(text: string): Record<string, unknown> | null {
   try {
     const value: unknown = JSON.parse(text);
     return isObject(value) ? value : null;

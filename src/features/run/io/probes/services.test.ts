@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { direct } from '../../../../runtime/embedded/exec.ts';
-import { services, type Services } from './services.ts';
+import { createServices, type Services } from './services.ts';
 
 let home: string;
 let running: Services | null = null;
@@ -32,7 +32,7 @@ async function open(text: string): Promise<Services> {
   const program = join(home, 'service.mjs');
   await writeFile(program, text);
   const specs = [{ name: 'echo', argv: [process.execPath, program, join(home, 'starts')] }];
-  running = services({ run: '1', repository: home, specs, sandbox: 'none', exec: direct, env: process.env });
+  running = createServices({ run: '1', repository: home, specs, sandbox: 'none', exec: direct, env: process.env });
   return running;
 }
 

@@ -35,7 +35,7 @@ export interface Services {
   close(): Promise<void>;
 }
 
-export function services(options: ServicesOptions): Services {
+export function createServices(options: ServicesOptions): Services {
   const { specs } = options;
   // Keep the name short, because socket paths are limited to 107 bytes. It is the same for every session of a run, so crashes
   // leave at most one directory behind.
@@ -46,30 +46,30 @@ export function services(options: ServicesOptions): Services {
   const alive = new Map<string, Promise<boolean>>();
   const starts = new Map<string, number>();
 
-  const begin = async (spec: work.ServiceSpec, home: string): Promise<boolean> => {
-    const temp = join(home, spec.name);
+  const startService = async (spec: work.ServiceSpec, serviceDirectory: string): Promise<boolean> => {
+    const temp = join(serviceDirectory, spec.name);
     await mkdir(temp, { recursive: true, mode: 0o700 });
-    const socket = join(home, `${spec.name}.sock`);
+    const socket = join(serviceDirectory, `${spec.name}.sock`);
     await rm(socket, { force: true });
-    let answer: (listens: boolean) => void = () => {};
-    const listening = new Promise<boolean>((resolve) => (answer = resolve));
-    const timer = setTimeout(answer, READY_MS, false);
+    let resolveListening: (listens: boolean) => void = () => {};
+    const listening = new Promise<boolean>((resolve) => (resolveListening = resolve));
+    const timer = setTimeout(resolveListening, READY_MS, false);
     const running = options.exec(spec.argv, {
       cwd: temp,
-      env: { ...childEnv({ from: options.env, temp, port: 0 }), [variableOf(spec)]: socket },
+      env: { ...childEnv({ from: options.env, temp, port: 0 }), [socketVariable(spec)]: socket },
       timeoutMs: LIFE_MS,
       keepBytes: 4096,
       outputBytesMax: 64 * 1024 * 1024,
-      sandbox: { mode: options.sandbox, writable: [home], network: false },
+      sandbox: { mode: options.sandbox, writable: [serviceDirectory], network: false },
       signal: stop.signal,
       label: `service ${spec.name}`,
-      onStdout: () => answer(true), // its first output signals that it is listening
+      onStdout: () => resolveListening(true), // its first output signals that it is listening
     });
-    const over = (): void => {
+    const onExit = (): void => {
       alive.delete(spec.name);
-      answer(false);
+      resolveListening(false);
     };
-    ended.push(running.then(over, over));
+    ended.push(running.then(onExit, onExit));
     const listens = await listening;
     clearTimeout(timer);
     return listens;
@@ -80,14 +80,14 @@ export function services(options: ServicesOptions): Services {
     async variables() {
       if (directory === null) return {};
       await mkdir(directory, { recursive: true, mode: 0o700 });
-      const home = await realpath(directory);
+      const serviceDirectory = await realpath(directory);
       const found: Record<string, string> = {};
       for (const spec of specs) {
         if (!alive.has(spec.name) && (starts.get(spec.name) ?? 0) < STARTS_MAX && !stop.signal.aborted) {
           starts.set(spec.name, (starts.get(spec.name) ?? 0) + 1);
-          alive.set(spec.name, begin(spec, home));
+          alive.set(spec.name, startService(spec, serviceDirectory));
         }
-        if (await (alive.get(spec.name) ?? false)) found[variableOf(spec)] = join(home, `${spec.name}.sock`);
+        if (await (alive.get(spec.name) ?? false)) found[socketVariable(spec)] = join(serviceDirectory, `${spec.name}.sock`);
       }
       return found;
     },
@@ -99,6 +99,6 @@ export function services(options: ServicesOptions): Services {
   };
 }
 
-function variableOf(spec: work.ServiceSpec): string {
+function socketVariable(spec: work.ServiceSpec): string {
   return `SKEIN_SERVICE_${spec.name.toUpperCase()}`;
 }

@@ -22,7 +22,7 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
   const found: { node: Callable; name: string; key: string }[] = [];
   const calledOnLoad = new Set<string>();
   const visit = (node: ts.Node, owner: string): void => {
-    const name = isCallable(node) ? nameOf(node) : null;
+    const name = isCallable(node) ? functionName(node) : null;
     if (name !== null) found.push({ node: node as Callable, name, key: `${owner}.${name}` });
     const scope = name ?? (ts.isClassLike(node) ? node.name?.text : undefined);
     if (ts.isCallExpression(node) || ts.isNewExpression(node) || ts.isDecorator(node))
@@ -30,7 +30,7 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
     ts.forEachChild(node, (child) => visit(child, scope === undefined ? owner : `${owner}.${scope}`));
   };
   visit(file, '');
-  const nothing = /\.[cm]?tsx?$/.test(path) ? 'undefined as never' : 'undefined';
+  const emptyValue = /\.[cm]?tsx?$/.test(path) ? 'undefined as never' : 'undefined';
   return found.map(({ node, name, key }) => ({
     name,
     key,
@@ -38,7 +38,7 @@ export function javascriptFunctions(source: string, path: string): SourceFunctio
       ? text.slice(node.body.getStart() + 1, node.body.end - 1)
       : `return ${text.slice(node.body.getStart(), node.body.end)}`,
     parameters: source.slice(node.parameters.pos, node.parameters.end),
-    edits: ts.isConstructorDeclaration(node) || calledOnLoad.has(name) ? [] : emptying(node, nothing),
+    edits: ts.isConstructorDeclaration(node) || calledOnLoad.has(name) ? [] : emptyingEdits(node, emptyValue),
   }));
 }
 
@@ -47,7 +47,7 @@ function isCallable(node: ts.Node): node is Callable {
 }
 
 /** Returns null for an anonymous function, such as a callback. */
-function nameOf(node: Callable): string | null {
+function functionName(node: Callable): string | null {
   if (ts.isConstructorDeclaration(node)) return 'constructor';
   const { parent } = node;
   if (ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent) || ts.isPropertyDeclaration(parent))
@@ -58,8 +58,8 @@ function nameOf(node: Callable): string | null {
   return ts.isExportAssignment(parent) || ts.isFunctionDeclaration(node) ? 'default' : null;
 }
 
-function emptying(node: Callable, nothing: string): Edit[] {
+function emptyingEdits(node: Callable, emptyValue: string): Edit[] {
   const { body } = node;
-  if (!ts.isBlock(body)) return [insertion(body.getStart(), `${ALWAYS} ? (${nothing}) : (`), insertion(body.end, ')')];
-  return [insertion(body.getStart() + 1, ` if (${ALWAYS}) return${ts.isSetAccessor(node) ? '' : ` ${nothing}`};`)];
+  if (!ts.isBlock(body)) return [insertion(body.getStart(), `${ALWAYS} ? (${emptyValue}) : (`), insertion(body.end, ')')];
+  return [insertion(body.getStart() + 1, ` if (${ALWAYS}) return${ts.isSetAccessor(node) ? '' : ` ${emptyValue}`};`)];
 }

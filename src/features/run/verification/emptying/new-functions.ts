@@ -30,7 +30,7 @@ type Reader = (source: string, path: string) => SourceFunction[];
 export async function emptyNewFunctions(changes: readonly SourceChange[]): Promise<Emptied> {
   const read = [];
   for (const { path, before, after } of changes) {
-    const reader = await readerOf(path);
+    const reader = await functionFinder(path);
     if (reader !== null) read.push({ path, after, old: reader(before, path), now: reader(after, path) });
   }
   // A function that was moved or renamed is not new code.
@@ -46,12 +46,12 @@ export async function emptyNewFunctions(changes: readonly SourceChange[]): Promi
   const files = new Map<string, string>();
   for (const { path, after, targets } of added) {
     const edits = targets.flatMap((each) => (each.panics === true && !panics ? [] : each.edits));
-    if (edits.length > 0) files.set(path, edited(after, edits));
+    if (edits.length > 0) files.set(path, applyEdits(after, edits));
   }
   return { names: added.flatMap(({ functions }) => functions.map(({ name }) => name)), files, panics };
 }
 
-async function readerOf(path: string): Promise<Reader | null> {
+async function functionFinder(path: string): Promise<Reader | null> {
   if (/\.[cm]?[jt]sx?$/.test(path)) return (await import('./javascript.ts')).javascriptFunctions;
   const readers = [
     ['.py', pythonFunctions],
@@ -91,7 +91,7 @@ function isTrivial({ body, parameters }: SourceFunction): boolean {
   return words.length === 1 && isOnlyReturned && parameters.split(/[^\p{L}\w$]+/u).includes(words[0]!);
 }
 
-function edited(source: string, edits: readonly Edit[]): string {
+function applyEdits(source: string, edits: readonly Edit[]): string {
   let result = '';
   let at = 0;
   for (const { start, end, text } of edits.toSorted((a, b) => a.start - b.start)) {

@@ -18,7 +18,7 @@ interface Statement {
 /** Nested functions count as part of the enclosing body and are not listed. */
 export function pythonFunctions(source: string): SourceFunction[] {
   const { text, code } = sourceViews(source, 'python');
-  const statements = statementsOf(code);
+  const statements = logicalLines(code);
   const found: SourceFunction[] = [];
   const classes: { name: string; indent: string }[] = [];
   const calledOnLoad = new Set<string>();
@@ -54,7 +54,7 @@ export function pythonFunctions(source: string): SourceFunction[] {
  * Splits the code into logical lines. Docstrings are blanked out in `code`, so a return inserted before the first statement
  * leaves doctests in place.
  */
-function statementsOf(code: string): Statement[] {
+function logicalLines(code: string): Statement[] {
   const statements: Statement[] = [];
   const begin = /^([ \t]*)\S/gm;
   for (let match = begin.exec(code); match !== null; match = begin.exec(code)) {

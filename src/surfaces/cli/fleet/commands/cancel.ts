@@ -3,18 +3,18 @@ import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { filterFrom } from '../filter-flags.ts';
-import { messageId, notOpen, withFleet } from '../running-fleet.ts';
+import { readMessageFilter } from '../filter-flags.ts';
+import { messageId, messageNotOpenProblem, withFleet } from '../running-fleet.ts';
 
 export async function cancelCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const filter = filterFrom(flags);
+  const filter = readMessageFilter(flags);
   if (flags.on('all') ? flags.words.length > 0 : Object.keys(filter).length > 0 || flags.on('dry-run'))
     throw failure('usage', 'pass either a message id, or --all with any filters and --dry-run', 'skein help cancel');
   if (flags.on('all')) return (await import('../cancel-all.ts')).cancelAll(filter, flags, surface);
   const id = unwrap(messageId(flags.words[0], 'cancel'));
   return withFleet('cancel', flags, surface, async (connection, json) => {
     const fleet = connection.fleet.name;
-    if ((await connection.request({ op: 'cancel', id })) !== true) return notOpen(id, fleet);
+    if ((await connection.request({ op: 'cancel', id })) !== true) return messageNotOpenProblem(id, fleet);
     emit(surface, json, { schema: 'skein.cancelled.v1', fleet, id }, () => [`cancelled ${clean(id)}`]);
     return 0;
   });

@@ -1,5 +1,5 @@
 /** `skein flags`: lists, sets and resets the feature flags of a running fleet. */
-import { clientOf } from '../../../../features/fleet/client.ts';
+import { createFleetClient } from '../../../../features/fleet/client.ts';
 import type { FlagStatus } from '../../../../features/fleet/index.ts';
 import { failure } from '../../../../platform/problem.ts';
 import { DECIMAL } from '../../../shared/flag-types.ts';
@@ -16,16 +16,16 @@ const FORMS = new Map([
 ]);
 
 export async function flagsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const [action = 'list', name = '', word = ''] = flags.words;
+  const [action = 'list', name = '', argument = ''] = flags.words;
   const [percent, reason] = [flags.number('percent') ?? 100, flags.text('reason') ?? ''];
-  const mistake = findMistake(action, flags);
+  const mistake = findUsageError(action, flags);
   if (mistake !== null) throw failure('usage', mistake, 'skein help flags');
   return withFleet('flags', flags, surface, async (connection, json) => {
-    const client = clientOf(connection);
+    const client = createFleetClient(connection);
     if (action === 'reset') await client.resetFlag(name, { reason });
     if (action === 'set') {
       const flag = (await client.flags()).find((one) => one.name === name);
-      await client.setFlag(name, valueOf(word, typeof flag?.default), { percent, reason });
+      await client.setFlag(name, parseFlagValue(argument, typeof flag?.default), { percent, reason });
     }
     const shown = (await client.flags()).filter((flag) => action === 'list' || flag.name === name);
     emit(surface, json, { schema: 'skein.flags.v1', fleet: client.name, flags: shown }, () =>
@@ -37,7 +37,7 @@ export async function flagsCommand(flags: Parsed, surface: Surface): Promise<Exi
   });
 }
 
-function findMistake(action: string, flags: Parsed): string | null {
+function findUsageError(action: string, flags: Parsed): string | null {
   const form = FORMS.get(action);
   if (form === undefined) return `skein flags has no subcommand "${action}": use list, set or reset`;
   if (flags.words.slice(1).length !== form.words.length) return `expected: ${['skein flags', action, ...form.words].join(' ')}`;
@@ -49,14 +49,14 @@ function findMistake(action: string, flags: Parsed): string | null {
  * Converts an argument to the flag's type. An argument of another type stays text, so that the fleet rejects it with the flag's
  * own error.
  */
-function valueOf(word: string, type: string): FlagStatus['default'] {
-  if (type === 'boolean') return BOOLEANS.get(word.toLowerCase()) ?? word;
-  return type === 'number' && DECIMAL.test(word) ? Number(word) : word;
+function parseFlagValue(argument: string, type: string): FlagStatus['default'] {
+  if (type === 'boolean') return BOOLEANS.get(argument.toLowerCase()) ?? argument;
+  return type === 'number' && DECIMAL.test(argument) ? Number(argument) : argument;
 }
 
-function describe({ name, default: standard, description, setting, ignored }: FlagStatus): string[] {
+function describe({ name, default: defaultValue, description, setting, ignored }: FlagStatus): string[] {
   const about = description === undefined ? [] : [`  ${description}`];
-  const fallback = JSON.stringify(standard);
+  const fallback = JSON.stringify(defaultValue);
   if (setting === null) return [`${name} = ${fallback} (default)`, ...about];
   const { percent, by, reason, at } = setting;
   const value = JSON.stringify(setting.value);

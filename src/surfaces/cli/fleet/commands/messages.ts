@@ -5,15 +5,15 @@ import { Deployments } from '../../../../operations/deployments.ts';
 import { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from '../../../../operations/message-search.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { homeOf, locationOf } from '../../../shared/home.ts';
+import { resolveHome, locationFromFlags } from '../../../shared/home.ts';
 import { iso } from '../../../shared/summary.ts';
 import { hideLogins, type Reply, type Surface } from '../../../shared/surface.ts';
 import { clean, type Style } from '../../../shared/terminal.ts';
 import { clusterSettings } from '../../deployment.ts';
-import { filterFrom } from '../filter-flags.ts';
+import { readMessageFilter } from '../filter-flags.ts';
 
 export async function messagesCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [[q], filter, limit] = [flags.words, filterFrom(flags), flags.number('limit') ?? 50];
+  const [[q], filter, limit] = [flags.words, readMessageFilter(flags), flags.number('limit') ?? 50];
   if (q !== undefined && filter.q !== undefined) throw failure('usage', 'pass either a text or --search', 'skein help messages');
   const page = await search(flags, surface, q === undefined ? filter : { ...filter, q }, limit);
   const [{ items, next }, notes] = [page, page.notes.map(hideLogins)];
@@ -31,11 +31,11 @@ export async function messagesCommand(flags: Parsed, surface: Surface): Promise<
 
 async function search(flags: Parsed, surface: Surface, filter: MessageFilter, limit: number): Promise<MessagePage> {
   const [fleet, cluster] = [flags.text('fleet'), clusterSettings(flags, surface)];
-  const home = unwrap(homeOf(flags, surface, { create: cluster.store !== undefined }));
-  const deployments = new Deployments({ ...locationOf(flags, surface), home, cluster, create: true });
+  const home = unwrap(resolveHome(flags, surface, { create: cluster.store !== undefined }));
+  const deployments = new Deployments({ ...locationFromFlags(flags, surface), home, cluster, create: true });
   try {
     if (fleet === null) return await searchEverywhere(deployments, filter, { limit });
-    return await searchMessages(await deployments.of(fleet), fleet, filter, { limit });
+    return await searchMessages(await deployments.forFleet(fleet), fleet, filter, { limit });
   } catch (error) {
     throw error instanceof SkeinError ? failure('missing', error.message, 'skein status') : error;
   } finally {

@@ -7,7 +7,7 @@ import { hint } from '../../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { printMessage } from '../message-output.ts';
-import { jsonArgument, messageId, nameOf, notOpen, withFleet } from '../running-fleet.ts';
+import { jsonArgument, messageId, contractShortName, messageNotOpenProblem, withFleet } from '../running-fleet.ts';
 
 export async function signalCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -23,9 +23,9 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
   return withFleet('signal', flags, surface, async (connection) => {
     const fleet = connection.fleet.name;
     const isOpen = await connection.request({ op: 'signal', id, name, data, token: flags.text('key') ?? randomUUID() });
-    if (isOpen !== true) return notOpen(id, fleet);
+    if (isOpen !== true) return messageNotOpenProblem(id, fleet);
     const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id });
-    const warning = kept.includes(name) ? notAwaited(name, awaited) : null;
+    const warning = kept.includes(name) ? notAwaitedWarning(name, awaited) : null;
     const document = { schema: 'skein.signalled.v1', fleet, id, name, received: warning === null, awaited };
     emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${clean(id)}`]);
     if (warning !== null) surface.stderr.write(`skein: ${clean(warning)}\n`);
@@ -33,9 +33,9 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
   });
 }
 
-function notAwaited(name: string, awaited: readonly string[]): string {
+function notAwaitedWarning(name: string, awaited: readonly string[]): string {
   const kept = `no handler waits for "${name}" yet, so the signal is kept until one does`;
   if (awaited.length === 0) return kept;
-  const names = awaited.flatMap((one) => (/\.v\d+$/.test(one) && one.split('.').length === 4 ? [nameOf(one), one] : [one]));
+  const names = awaited.flatMap((one) => (/\.v\d+$/.test(one) && one.split('.').length === 4 ? [contractShortName(one), one] : [one]));
   return `${kept}; the message waits for ${awaited.join(', ')}${hint(name, names)}`;
 }

@@ -12,7 +12,7 @@ import { defaultFleetFile } from '../load.ts';
 import { OUTPUT_FILE } from '../soak/fleet-process.ts';
 import { MINIMUM, type Sample } from '../soak/growth.ts';
 import { runSoak, type SoakRun } from '../soak/run.ts';
-import { amountOf, type Verdict, verdictOf } from '../soak/verdict.ts';
+import { formatMeasure, type Verdict, judgeSoakRun } from '../soak/verdict.ts';
 
 const EXIT = { passed: 0, failed: 1, 'too-short': 3 } as const;
 const PROGRESS_SECONDS = 10;
@@ -28,7 +28,7 @@ export async function soakCommand(flags: Parsed, surface: Surface): Promise<Repl
   const home = mkdtempSync(join(tmpdir(), 'skein-soak-'));
   const stopping = new AbortController();
   const stopListening = surface.onSignal(() => stopping.abort());
-  const say = (line: string): void => surface.stderr.write(`${clean(line)}\n`);
+  const printProgress = (line: string): void => surface.stderr.write(`${clean(line)}\n`);
   let [shownAt, isKept] = [0, false];
   try {
     const run = unwrap(
@@ -43,17 +43,17 @@ export async function soakCommand(flags: Parsed, surface: Surface): Promise<Repl
         kills,
         signal: stopping.signal,
         onStart: (fleet) =>
-          say(
+          printProgress(
             `running the real handlers of ${fleet} on ${plural(Math.ceil(60 * minutes * rate), 'input')} in ${home}; Ctrl-C ends the run early`,
           ),
         onSample(sample) {
           if (sample.seconds - shownAt < PROGRESS_SECONDS) return;
           shownAt = sample.seconds;
-          say(progressOf(sample));
+          printProgress(formatProgress(sample));
         },
       }),
     );
-    const judged = verdictOf(run);
+    const judged = judgeSoakRun(run);
     isKept = judged.verdict === 'failed' || flags.on('keep');
     const { fleet, seconds, inputs, last, samples } = run;
     const totals = { fleet, seconds, kills: run.kills, inputs, outputs: last?.outputs ?? 0, home: isKept ? home : null };
@@ -68,9 +68,9 @@ export async function soakCommand(flags: Parsed, surface: Surface): Promise<Repl
   }
 }
 
-function progressOf({ seconds, inputs, heapBytes, handles, backlog, latencyMsP95, deadLetters }: Sample): string {
+function formatProgress({ seconds, inputs, heapBytes, handles, backlog, latencyMsP95, deadLetters }: Sample): string {
   const latency = latencyMsP95 === null ? '' : `, p95 ${latencyMsP95} ms`;
-  const state = `heap ${amountOf('memory', heapBytes)}, ${plural(handles, 'handle')}, backlog ${backlog}${latency}`;
+  const state = `heap ${formatMeasure('memory', heapBytes)}, ${plural(handles, 'handle')}, backlog ${backlog}${latency}`;
   return `${formatDuration(1000 * seconds)}: ${plural(inputs, 'input')}, ${state}, ${plural(deadLetters, 'dead letter')}`;
 }
 
@@ -86,7 +86,7 @@ function describe({ fleet, seconds, kills, inputs, last, samples }: SoakRun, { v
       : [`  latency  p95 of ${p95[p95.length >> 1]} ms in the median sample, ${p95.at(-1)} ms in the worst`]),
     ...(growth?.trends ?? []).map(
       ({ measure, floors, tolerance }) =>
-        `  ${measure.padEnd(8)} ${floors.map((floor) => amountOf(measure, floor)).join(', ')} (tolerance: ${amountOf(measure, tolerance)})`,
+        `  ${measure.padEnd(8)} ${floors.map((floor) => formatMeasure(measure, floor)).join(', ')} (tolerance: ${formatMeasure(measure, tolerance)})`,
     ),
     ...findings.map(({ detail }) => `failed: ${detail}`),
     ...(growth === null ? [`too short to judge growth, which needs ${needed}`] : []),

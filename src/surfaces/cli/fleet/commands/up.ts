@@ -1,7 +1,7 @@
 /** `skein up`: runs a fleet file until a signal stops it. */
 import type { Problem } from '../../../../platform/index.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { homeOf } from '../../../shared/home.ts';
+import { resolveHome } from '../../../shared/home.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { applyEnvFiles } from '../env-file.ts';
 import { eventLog } from '../event-log.ts';
@@ -22,7 +22,7 @@ export async function upCommand(flags: Parsed, surface: Surface): Promise<ExitCo
   const loaded = await load();
   if (!loaded.ok) return refused(loaded.problem);
   if (flags.on('check')) return (await import('./up-check.ts')).checkOpenMessages(loaded.value, flags, surface, json);
-  const home = homeOf(flags, surface, { create: true });
+  const home = resolveHome(flags, surface, { create: true });
   if (!home.ok) return refused(home.problem);
   return runFleets(
     [{ definition: loaded.value, home: home.value, load, log: eventLog(surface, json) }],

@@ -1,7 +1,7 @@
 /** `skein watch`: runs one fleet for each repository, which turns its tickets into pull requests. */
 import { basename, resolve } from 'node:path';
-import { requestOf, settingsOf, skeinFile } from '../../../../features/run/config/index.ts';
-import { removeTokens, sourcesOf } from '../../../../operations/watch/sources.ts';
+import { buildRunRequest, resolveSettings, skeinFile } from '../../../../features/run/config/index.ts';
+import { removeTokens, openWatchSources } from '../../../../operations/watch/sources.ts';
 import { WATCH_DEFAULTS, watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -21,7 +21,7 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
   const fleets: ServedFleet[] = [];
   for (const directory of directories) {
     const isClustered = settings.cluster.store !== undefined;
-    const fleet = await fleetOf(resolve(surface.cwd, directory), directories.length, isClustered, log, flags, surface);
+    const fleet = await createWatchFleet(resolve(surface.cwd, directory), directories.length, isClustered, log, flags, surface);
     if (fleets.some(({ home }) => home === fleet.home)) throw failure('usage', `${directory} is named twice`, 'name it once');
     fleets.push(fleet);
   }
@@ -34,7 +34,7 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
  * Builds the fleet for one repository. `count` is the number of watched repositories, which share the forge's rate limits and any
  * daily budget that does not come from their own `skein.yaml`.
  */
-async function fleetOf(
+async function createWatchFleet(
   directory: string,
   count: number,
   isClustered: boolean,
@@ -45,8 +45,8 @@ async function fleetOf(
   const runs = unwrap(await surface.openFleet(directory));
   const { repository, home } = runs;
   const file = unwrap(await skeinFile(repository));
-  const limits = unwrap(settingsOf(flags, surface.env, file));
-  const configured = unwrap(requestOf(surface.cwd, { ...flags, words: [] }, surface.env, file, limits));
+  const limits = unwrap(resolveSettings(flags, surface.env, file));
+  const configured = unwrap(buildRunRequest(surface.cwd, { ...flags, words: [] }, surface.env, file, limits));
   const { agents } = configured;
   if (agents.length === 0)
     throw failure('missing', 'Skein starts an agent only if you name it with --agent', flags.commandLine('--agent', 'claude'));
@@ -55,7 +55,7 @@ async function fleetOf(
   const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
   const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / count;
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
-  const { clients, name, origin, ...sources } = await sourcesOf(runs, file, surface.env, isClustered);
+  const { clients, name, origin, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
   // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
   const { spec } = unwrap(await runs.prepare({ ...request, tasks: [{ title: 'A ticket' }] }));
   if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)

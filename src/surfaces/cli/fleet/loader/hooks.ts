@@ -7,7 +7,7 @@ import { createRequire, type LoadHookSync, registerHooks, type ResolveFnOutput, 
 import { dirname } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { jsonModule, withNamedExports } from './inline-modules.ts';
-import { type NodeResolver, pathOf, resolveImport } from './resolve.ts';
+import { type NodeResolver, filePathFromUrl, resolveImport } from './resolve.ts';
 import { ESM_SYNTAX, isInstalled, SCRIPT, type Source, Sources, TYPESCRIPT } from './sources.ts';
 import { type TsConfig, TsConfigs } from './tsconfig.ts';
 import type { Inspect } from './type-imports.ts';
@@ -22,7 +22,7 @@ export class ProjectLoader {
   /** The fleet files, and what they have imported from the project and from linked packages. */
   readonly localFiles = new Set<string>();
   /** The transformed source of each file that Node cannot load as it is, by path. */
-  readonly #changed = new Map<string, Source>();
+  readonly #transformed = new Map<string, Source>();
   #configs = new TsConfigs();
   #sources = this.#newSources();
   #cwd = '';
@@ -55,24 +55,24 @@ export class ProjectLoader {
         return { url: ownEntryPoint(specifier), shortCircuit: true };
       }
     const original = { ...context }; // `next` merges its argument into `context`
-    const importer = pathOf(context.parentURL);
+    const importer = filePathFromUrl(context.parentURL);
     const isImport = [...context.conditions].includes('import');
-    const isFromProject = this.localFiles.has(importer) || this.localFiles.has(pathOf(specifier)) || this.#changed.has(importer);
+    const isFromProject = this.localFiles.has(importer) || this.localFiles.has(filePathFromUrl(specifier)) || this.#transformed.has(importer);
     if (!isFromProject && !(isImport && isInstalled(importer))) return next(specifier, context);
 
     const resolve: Resolve = (wanted, from) => {
-      const ask = (one: string): ResolveFnOutput =>
+      const resolveWithNode = (one: string): ResolveFnOutput =>
         next(one, from === importer ? original : { ...original, parentURL: pathToFileURL(from).href });
-      const node: NodeResolver = { specifier: ask, file: (path) => ask(isImport ? pathToFileURL(path).href : path) };
-      return resolveImport(wanted, from, isFromProject ? this.#configOf(from) : null, node);
+      const node: NodeResolver = { specifier: resolveWithNode, file: (path) => resolveWithNode(isImport ? pathToFileURL(path).href : path) };
+      return resolveImport(wanted, from, isFromProject ? this.#tsConfigFor(from) : null, node);
     };
     const resolved = resolve(specifier, importer);
-    const path = pathOf(resolved.url);
+    const path = filePathFromUrl(resolved.url);
     if (path === '' || !(isFromProject || TYPESCRIPT.test(path))) return resolved;
     // Track the user's files. That includes linked packages, whose real path is outside node_modules, but not native addons,
     // which can be loaded only once.
-    const isNeighbour = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));
-    if ((isNeighbour || !isInstalled(path)) && isFromProject && !path.endsWith('.node')) this.localFiles.add(path);
+    const isRelativeToLocal = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));
+    if ((isRelativeToLocal || !isInstalled(path)) && isFromProject && !path.endsWith('.node')) this.localFiles.add(path);
     const isLocal = this.localFiles.has(path);
     const url = isImport && isLocal && this.#loads > 1 ? `${pathToFileURL(path).href}?load=${this.#loads}` : resolved.url;
     if (isImport && path.endsWith('.json') && original.importAttributes?.type === undefined)
@@ -89,7 +89,7 @@ export class ProjectLoader {
   };
 
   readonly #load: LoadHookSync = (url, context, next) => {
-    const source = this.#changed.get(pathOf(url));
+    const source = this.#transformed.get(filePathFromUrl(url));
     const loaded = source === undefined ? next(url, context) : { format: source.format, source: source.code, shortCircuit: true };
     if (loaded.format !== 'commonjs' || loaded.source == null || ![...context.conditions].includes('import')) return loaded;
     // Under a load hook, Node 22 gives an imported CommonJS module a `require` without hooks or `cache`. So `REQUIRE_SELF` has
@@ -98,14 +98,14 @@ export class ProjectLoader {
     const copy = text.replace(/^#!/, '//');
     // TypeScript is wrapped in a function, because type stripping rejects a top-level `return`. JavaScript is not, because the
     // scan finds re-exports only at the top level.
-    return { ...loaded, source: REQUIRE_SELF + (TYPESCRIPT.test(pathOf(url)) ? `(function () {${copy}\n});` : `return;${copy}`) };
+    return { ...loaded, source: REQUIRE_SELF + (TYPESCRIPT.test(filePathFromUrl(url)) ? `(function () {${copy}\n});` : `return;${copy}`) };
   };
 
   #prepare(path: string, isImport: boolean, resolve: Resolve): Source {
     const inspect: Inspect = (specifier, importer) => {
       let target: string;
       try {
-        target = OWN_NAME.test(specifier) ? '' : pathOf(resolve(specifier, importer).url);
+        target = OWN_NAME.test(specifier) ? '' : filePathFromUrl(resolve(specifier, importer).url);
       } catch {
         return { kind: 'missing' };
       }
@@ -118,8 +118,8 @@ export class ProjectLoader {
     // `require` ignores the `?load=N` query and would return the cached ES module, so a reload compiles the file to CommonJS.
     const isStale = !isImport && this.#loads > 1 && source.format === 'module' && !source.text.has('import', '.', 'meta');
     if (isStale) source = this.#sources.asCommonJs(path);
-    if (source.isNative) this.#changed.delete(path);
-    else this.#changed.set(path, source);
+    if (source.isNative) this.#transformed.delete(path);
+    else this.#transformed.set(path, source);
     // Any load hook changes how Node loads CommonJS, so it is registered only once a file needs it.
     if (!source.isNative && !this.#hasLoadHook) {
       this.#hasLoadHook = true;
@@ -137,18 +137,18 @@ export class ProjectLoader {
       .flatMap(({ kind, bindings }) => bindings.filter(({ alias }) => kind === 'export' || text.names.has(alias)))
       .flatMap(({ name }) => (name === 'default' || name === '*' ? [] : [name]));
     if (names.length === 0) return [];
-    const code = this.#changed.get(path)?.code ?? readFileSync(path, 'utf8');
+    const code = this.#transformed.get(path)?.code ?? readFileSync(path, 'utf8');
     if (format == null && ESM_SYNTAX.test(code)) return [];
     return [...new Set(names)].filter((name) => !code.includes(`exports.${name} =`));
   }
 
-  #configOf(path: string): TsConfig | null {
+  #tsConfigFor(path: string): TsConfig | null {
     if (path === '' || (isInstalled(path) && !this.localFiles.has(path))) return null;
     return this.#configs.nearest(dirname(path)) ?? this.#configs.nearest(this.#cwd);
   }
 
   #newSources(): Sources {
-    return new Sources(this.#configs, (path) => this.#configOf(path)?.options ?? {});
+    return new Sources(this.#configs, (path) => this.#tsConfigFor(path)?.options ?? {});
   }
 }
 

@@ -3,7 +3,7 @@
  * named exports.
  */
 import { dirname } from 'node:path';
-import { isPlainObject, messageOf } from '../../../../core/kernel/index.ts';
+import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import { readText } from '../text-file.ts';
 
 const quoted = (text: string): string => JSON.stringify(text);
@@ -24,7 +24,7 @@ export function jsonModule(path: string, load: number): string {
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new SyntaxError(`${path}: ${messageOf(error)}`, { cause: error });
+    throw new SyntaxError(`${path}: ${errorMessage(error)}`, { cause: error });
   }
   const names = isPlainObject(value) ? Object.keys(value).filter((name) => /^(?!default$)[A-Za-z_$][\w$]*$/.test(name)) : [];
   return inline(`// ${load} ${quoted(path)}

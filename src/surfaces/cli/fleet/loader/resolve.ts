@@ -34,11 +34,11 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
   try {
     const resolved = node.specifier(specifier);
     // The hook in `module-resolution.ts` resolves `.mjs` files without checking that they exist, so check here.
-    wanted = pathOf(resolved.url);
+    wanted = filePathFromUrl(resolved.url);
     if (!wanted.endsWith('.mjs') || isFile(wanted) || sourceFile(wanted) === undefined) return resolved;
   } catch (error) {
     failure = error;
-    wanted = isBare ? pathOf(getField(error, 'url')) : specifier.startsWith('.') ? join(importer, '..', specifier) : specifier;
+    wanted = isBare ? filePathFromUrl(getField(error, 'url')) : specifier.startsWith('.') ? join(importer, '..', specifier) : specifier;
     if (/(?:^|\/)\.{0,2}$/.test(specifier)) wanted += '/';
   }
   const found = mapped ?? (wanted.startsWith('/') ? sourceFile(wanted) : undefined);
@@ -50,7 +50,7 @@ export function resolveImport(specifier: string, importer: string, config: TsCon
 }
 
 /** Converts a `file:` URL to a path. Returns an empty string for anything else. */
-export function pathOf(url: unknown): string {
+export function filePathFromUrl(url: unknown): string {
   const text = url instanceof URL ? url.href : url;
   return typeof text === 'string' && text.startsWith('file:') ? fileURLToPath(text) : '';
 }

@@ -31,13 +31,13 @@ export interface Source {
 /** Reads and caches the source files for one load of a fleet. */
 export class Sources {
   readonly #configs: TsConfigs;
-  readonly #optionsOf: (path: string) => Readonly<Record<string, unknown>>;
+  readonly #compilerOptionsFor: (path: string) => Readonly<Record<string, unknown>>;
   readonly #plain = new Map<string, Source>();
   readonly #warned = new Set<string>();
 
-  constructor(configs: TsConfigs, optionsOf: (path: string) => Readonly<Record<string, unknown>>) {
+  constructor(configs: TsConfigs, compilerOptionsFor: (path: string) => Readonly<Record<string, unknown>>) {
     this.#configs = configs;
-    this.#optionsOf = optionsOf;
+    this.#compilerOptionsFor = compilerOptionsFor;
   }
 
   /** The file without its types, and with its imports as written. */
@@ -67,7 +67,7 @@ export class Sources {
     const written = readFileSync(path, 'utf8');
     const stripped = path.endsWith('x') ? null : TYPESCRIPT.test(path) ? withoutTypes(written) : written;
     const text = new ModuleText(stripped ?? written);
-    const format = formatOf(path, written, text);
+    const format = detectFormat(path, written, text);
     const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
     if (stripped === null || text.hasProposedSyntax() || (format === 'commonjs' && hasImports))
       return this.#compiled(path, written, format);
@@ -77,7 +77,7 @@ export class Sources {
   }
 
   #compiled(path: string, written: string, format: Source['format']): Source {
-    const code = compile(written, path, format, this.#optionsOf(path));
+    const code = compile(written, path, format, this.#compilerOptionsFor(path));
     for (const problem of this.#configs.problems) {
       if (!this.#warned.has(problem)) process.emitWarning(`${problem}; its compiler options do not apply`, 'SkeinWarning');
       this.#warned.add(problem);
@@ -102,7 +102,7 @@ function withoutTypes(written: string): string | null {
  * Chooses the module format. ES module syntax overrides a `package.json` that declares CommonJS, as `npm init` does, because Node
  * would otherwise reject the file's imports.
  */
-function formatOf(path: string, written: string, text: ModuleText): Source['format'] {
+function detectFormat(path: string, written: string, text: ModuleText): Source['format'] {
   const extension = extname(path);
   if (/^\.[cm]/.test(extension)) return extension.startsWith('.m') ? 'module' : 'commonjs';
   if (text.has('export', '=')) return 'commonjs';

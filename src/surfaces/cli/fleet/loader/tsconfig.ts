@@ -3,7 +3,7 @@ import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import jsTokens from 'js-tokens';
-import { getField, isPlainObject, messageOf } from '../../../../core/kernel/index.ts';
+import { getField, isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import { readText } from '../text-file.ts';
 
 export interface TsConfig {
@@ -59,7 +59,7 @@ export class TsConfigs {
         if ('paths' in own) pathsDirectory = dirname(path);
       }
     } catch (error) {
-      this.problems.add(`${path} cannot be read: ${messageOf(error)}`);
+      this.problems.add(`${path} cannot be read: ${errorMessage(error)}`);
     }
     return { path, options, pathsDirectory };
   }

@@ -24,7 +24,7 @@ interface OpenInput {
   wasInterrupted: boolean;
 }
 
-export class Accounts {
+export class InputTracker {
   readonly counts: InputCounts = { sent: 0, completed: 0, failed: 0, expired: 0, refused: 0, lost: 0, doubled: 0 };
   firstRefusal: string | null = null;
   /** The number of inputs that were sent and are not yet durable. */
@@ -80,7 +80,7 @@ export class Accounts {
 
   /** Records a message from the fleet's process. Returns the request to send in reply, if any. */
   receive(message: FromFleet, now: number): ToFleet | null {
-    if (message.is === 'committed') this.#committed(message.agent, message.id);
+    if (message.is === 'committed') this.#recordCompletion(message.agent, message.id);
     if (message.is !== 'accepted' && message.is !== 'refused' && message.is !== 'ended') return null;
     const { input } = message;
     const [open, first] = [this.#open.get(input), this.#repeats.get(input)];
@@ -118,7 +118,7 @@ export class Accounts {
     this.#forgotten = Math.max(this.#forgotten, missing);
   }
 
-  #committed(agent: string, id: string): void {
+  #recordCompletion(agent: string, id: string): void {
     const key = `${agent} ${id}`;
     if (this.#completions.some((seen) => seen.has(key))) this.counts.doubled += 1;
     else this.committed.set(agent, (this.committed.get(agent) ?? 0) + 1);

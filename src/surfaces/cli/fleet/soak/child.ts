@@ -10,7 +10,7 @@ import type {
   RunningFleet,
   SimulatedInput,
 } from '../../../../features/fleet/index.ts';
-import { isPlainObject, messageOf } from '../../../../core/kernel/index.ts';
+import { isPlainObject, errorMessage } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import { loadFleet } from '../load.ts';
@@ -21,14 +21,14 @@ const GENERATED = 1_000;
 const DRAIN_MS = 2_000;
 
 // Send errors are ignored: the `disconnect` handler exits.
-const tell = (message: FromFleet): void => void process.send!(message, () => {});
+const sendToParent = (message: FromFleet): void => void process.send!(message, () => {});
 
 process.on('disconnect', () => process.exit(1));
 process.on('unhandledRejection', (error) =>
-  process.stderr.write(`a promise that nothing awaits was rejected: ${messageOf(error)}\n`),
+  process.stderr.write(`a promise that nothing awaits was rejected: ${errorMessage(error)}\n`),
 );
 const started = await start(JSON.parse(process.argv[2]!) as SoakTarget);
-tell(started.ok ? { is: 'up', fleet: started.value } : { is: 'unusable', problem: started.problem });
+sendToParent(started.ok ? { is: 'up', fleet: started.value } : { is: 'unusable', problem: started.problem });
 
 async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>> {
   const loaded = await loadFleet(file, process.cwd());
@@ -38,7 +38,7 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
     command: 'soak',
     path: input,
     count: GENERATED,
-    fill: (data) => numbered(data, 1),
+    fill: (data) => fillInputNumber(data, 1),
   });
   if (!samples.ok) return samples;
   try {
@@ -48,7 +48,7 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
     serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
     return { ok: true, value: definition.name };
   } catch (error) {
-    return refuse('refused', `the fleet ${definition.name} did not start: ${messageOf(error)}`, [], '');
+    return refuse('refused', `the fleet ${definition.name} did not start: ${errorMessage(error)}`, [], '');
   }
 }
 
@@ -58,9 +58,9 @@ function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readon
     if (request.do === 'send') {
       const { input } = request;
       const { contract, data } = samples[(input - 1) % samples.length]!;
-      return fleet.send(contract, numbered(data, input), `soak/${input}`).then(
-        ({ id }) => tell({ is: 'accepted', input, id }),
-        (error: unknown) => tell({ is: 'refused', input, detail: messageOf(error) }),
+      return fleet.send(contract, fillInputNumber(data, input), `soak/${input}`).then(
+        ({ id }) => sendToParent({ is: 'accepted', input, id }),
+        (error: unknown) => sendToParent({ is: 'refused', input, detail: errorMessage(error) }),
       );
     }
     if (request.do === 'await') {
@@ -70,17 +70,17 @@ function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readon
         () => 'completed' as const,
         ({ code }: { readonly code?: string }) => (code === 'not-found' ? missing() : code === 'closed' ? null : 'failed'),
       );
-      return how === null ? undefined : tell({ is: 'ended', input: request.input, how });
+      return how === null ? undefined : sendToParent({ is: 'ended', input: request.input, how });
     }
-    if (request.do === 'measure') return tell({ is: 'measured', reading: await measure(fleet) });
+    if (request.do === 'measure') return sendToParent({ is: 'measured', reading: await measure(fleet) });
     await fleet.drain({ timeoutMs: DRAIN_MS });
     return process.exit(0);
   };
-  process.on('message', (request: ToFleet) => void perform(request).catch((error: unknown) => crash(messageOf(error))));
+  process.on('message', (request: ToFleet) => void perform(request).catch((error: unknown) => crash(errorMessage(error))));
 }
 
 function onEvent(event: FleetEvent): void {
-  if (event.kind === 'completed') tell({ is: 'committed', agent: event.agent, id: event.id });
+  if (event.kind === 'completed') sendToParent({ is: 'committed', agent: event.agent, id: event.id });
   if (event.kind === 'crashed') crash(event.detail);
 }
 
@@ -113,8 +113,8 @@ async function measure(fleet: RunningFleet): Promise<Reading> {
 }
 
 /** Replaces `{n}` in the strings of a sample with the number of the input. */
-function numbered(data: unknown, input: number): unknown {
+function fillInputNumber(data: unknown, input: number): unknown {
   if (typeof data === 'string') return data.replaceAll('{n}', String(input));
-  if (Array.isArray(data)) return data.map((one) => numbered(one, input));
-  return isPlainObject(data) ? Object.fromEntries(Object.entries(data).map(([key, one]) => [key, numbered(one, input)])) : data;
+  if (Array.isArray(data)) return data.map((one) => fillInputNumber(one, input));
+  return isPlainObject(data) ? Object.fromEntries(Object.entries(data).map(([key, one]) => [key, fillInputNumber(one, input)])) : data;
 }

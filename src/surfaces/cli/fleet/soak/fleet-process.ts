@@ -19,7 +19,7 @@ export class FleetProcess {
   readonly #child: ChildProcess;
   /** Resolves with a description of how the process ended. */
   readonly #ended: Promise<string>;
-  #waiter: ((answer: FromFleet | ProcessGone) => void) | null = null;
+  #onReply: ((answer: FromFleet | ProcessGone) => void) | null = null;
   #gone: ProcessGone | null = null;
 
   constructor(target: SoakTarget, cwd: string, env: NodeJS.ProcessEnv, onMessage: (message: FromFleet) => void) {
@@ -36,7 +36,7 @@ export class FleetProcess {
     closeSync(output);
     this.#child.on('message', (message: FromFleet | null) => {
       if (message === null) return; // the user's code may send too, as it would under a process manager
-      if (['up', 'unusable', 'measured'].includes(message.is)) this.#waiter?.(message);
+      if (['up', 'unusable', 'measured'].includes(message.is)) this.#onReply?.(message);
       else onMessage(message);
     });
     this.#ended = new Promise<string>((resolve) => {
@@ -47,7 +47,7 @@ export class FleetProcess {
     });
     void this.#ended.then((how) => {
       this.#gone = new ProcessGone(`the fleet's process ${how}`);
-      return this.#waiter?.(this.#gone);
+      return this.#onReply?.(this.#gone);
     });
   }
 
@@ -55,7 +55,7 @@ export class FleetProcess {
    * Waits until the fleet is up, and returns its name. Call it immediately after the constructor, or the message may be missed.
    */
   async opened(): Promise<Outcome<string>> {
-    const answer = await this.#answer<'up' | 'unusable'>();
+    const answer = await this.#nextReply<'up' | 'unusable'>();
     return answer.is === 'up' ? { ok: true, value: answer.fleet } : { ok: false, problem: answer.problem };
   }
 
@@ -63,13 +63,13 @@ export class FleetProcess {
     return this.#gone;
   }
 
-  tell(request: ToFleet): void {
+  send(request: ToFleet): void {
     this.#child.send(request, () => {}); // if the process is gone, its exit event reports that
   }
 
   async measure(): Promise<Reading> {
-    this.tell({ do: 'measure' });
-    return (await this.#answer<'measured'>()).reading;
+    this.send({ do: 'measure' });
+    return (await this.#nextReply<'measured'>()).reading;
   }
 
   /** Kills the process. Its undelivered messages are dropped, as they would be on a caller's broken connection. */
@@ -81,19 +81,19 @@ export class FleetProcess {
 
   async close(): Promise<void> {
     const timer = setTimeout(() => void this.kill(), CLOSE_MS);
-    this.tell({ do: 'close' });
+    this.send({ do: 'close' });
     await this.#ended;
     clearTimeout(timer);
   }
 
-  async #answer<K extends FromFleet['is']>(): Promise<Extract<FromFleet, { is: K }>> {
+  async #nextReply<K extends FromFleet['is']>(): Promise<Extract<FromFleet, { is: K }>> {
     if (this.#gone !== null) throw this.#gone;
     const { promise, resolve } = Promise.withResolvers<FromFleet | ProcessGone>();
     const timer = setTimeout(
       () => resolve(new ProcessGone(`the fleet's process did not answer for ${ANSWER_MS / 1000} s`)),
       ANSWER_MS,
     );
-    this.#waiter = resolve;
+    this.#onReply = resolve;
     const answer = await promise;
     clearTimeout(timer);
     if (answer instanceof ProcessGone) throw answer;

@@ -56,41 +56,41 @@ const STEP_SHARE_MIN = 0.1;
  * every quarter, which excludes a sawtooth, a single step and a cache that has filled. Returns null if the run was too short.
  */
 export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIMUM): Growth | null {
-  const life = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);
-  const judged = life.slice(Math.floor(life.length / 3));
+  const sinceRestart = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);
+  const judged = sinceRestart.slice(Math.floor(sinceRestart.length / 3));
   if (judged.length < SAMPLES_MIN) return null;
   const [seconds, inputs] = [judged.at(-1)!.seconds - judged[0]!.seconds, judged.at(-1)!.inputs - judged[0]!.inputs];
   if (seconds < minimum.seconds || inputs < minimum.inputs) return null;
-  const floorsOf = (value: (sample: Sample) => number): number[] =>
+  const quarterFloors = (value: (sample: Sample) => number): number[] =>
     [0, 1, 2, 3].map((quarter) =>
       Math.min(...judged.slice((quarter * judged.length) >> 2, ((quarter + 1) * judged.length) >> 2).map(value)),
     );
   const trend = (measure: Trend['measure'], floors: readonly number[], tolerance: number): Trend => {
-    const isSteady = floors.slice(1).every((floor, i) => floor - floors[i]! >= STEP_SHARE_MIN * riseOf(floors));
-    return { measure, floors, tolerance, growing: isSteady && riseOf(floors) > tolerance };
+    const isSteady = floors.slice(1).every((floor, i) => floor - floors[i]! >= STEP_SHARE_MIN * totalRise(floors));
+    return { measure, floors, tolerance, growing: isSteady && totalRise(floors) > tolerance };
   };
-  const moreOpen = Math.max(0, riseOf(floorsOf(({ backlog, running, suspended }) => backlog + running + suspended)));
-  const moreRunning = Math.max(0, riseOf(floorsOf(({ running }) => running)));
+  const moreOpen = Math.max(0, totalRise(quarterFloors(({ backlog, running, suspended }) => backlog + running + suspended)));
+  const moreRunning = Math.max(0, totalRise(quarterFloors(({ running }) => running)));
   const trends = [
     trend(
       'memory',
-      floorsOf(({ heapBytes }) => heapBytes),
+      quarterFloors(({ heapBytes }) => heapBytes),
       HEAP_TOLERANCE + Math.min(KEY_CACHE.bytesMax, KEY_CACHE.bytesPerInput * inputs) + BYTES_PER_OPEN_MESSAGE * moreOpen,
     ),
     trend(
       'handles',
-      floorsOf(({ handles }) => handles),
+      quarterFloors(({ handles }) => handles),
       HANDLES_TOLERANCE + 2 * moreRunning,
     ),
     trend(
       'backlog',
-      floorsOf(({ backlog }) => backlog),
+      quarterFloors(({ backlog }) => backlog),
       Math.max(BACKLOG_TOLERANCE, Math.ceil(inputs / seconds)),
     ),
   ];
   return { seconds, inputs, trends };
 }
 
-export function riseOf(floors: readonly number[]): number {
+export function totalRise(floors: readonly number[]): number {
   return floors.at(-1)! - floors[0]!;
 }

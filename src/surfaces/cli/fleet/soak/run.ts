@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
-import { Accounts, type InputCounts } from './accounts.ts';
+import { InputTracker, type InputCounts } from './accounts.ts';
 import { FleetProcess, ProcessGone } from './fleet-process.ts';
 import type { Sample } from './growth.ts';
 import type { Reading, SoakTarget } from './messages.ts';
@@ -59,7 +59,7 @@ export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
 
 class Soak {
   readonly #options: SoakOptions;
-  readonly #accounts = new Accounts();
+  readonly #tracker = new InputTracker();
   readonly #samples: Sample[] = [];
   #process!: FleetProcess;
   #last: Reading | null = null;
@@ -73,8 +73,8 @@ class Soak {
   start(): Promise<Outcome<string>> {
     const { file, input, home, cwd, env } = this.#options;
     this.#process = new FleetProcess({ file, input, home }, cwd, env, (message) => {
-      const reply = this.#accounts.receive(message, performance.now());
-      if (reply !== null) this.#process.tell(reply);
+      const reply = this.#tracker.receive(message, performance.now());
+      if (reply !== null) this.#process.send(reply);
     });
     return this.#process.opened();
   }
@@ -84,11 +84,11 @@ class Soak {
   }
 
   async run(fleet: string): Promise<SoakRun> {
-    const accounts = this.#accounts;
+    const tracker = this.#tracker;
     let stopped: SoakRun['stopped'] = null;
     this.#began = performance.now();
     try {
-      stopped = await this.#load();
+      stopped = await this.#applyLoad();
       await this.#settle();
     } catch (error) {
       if (!(error instanceof ProcessGone)) throw error;
@@ -98,9 +98,9 @@ class Soak {
       fleet,
       seconds: this.#seconds,
       kills: this.#kills,
-      inputs: { ...accounts.counts, open: accounts.open },
-      forgottenCompletions: accounts.forgotten,
-      firstRefusal: accounts.firstRefusal,
+      inputs: { ...tracker.counts, open: tracker.open },
+      forgottenCompletions: tracker.forgotten,
+      firstRefusal: tracker.firstRefusal,
       last: this.#last,
       samples: this.#samples,
       stopped,
@@ -117,25 +117,25 @@ class Soak {
    * Sends inputs, takes samples and kills the process on schedule. A restart would hide a leak, so all kills happen in the first
    * third. The schedule pauses during a restart.
    */
-  async #load(): Promise<SoakRun['stopped']> {
+  async #applyLoad(): Promise<SoakRun['stopped']> {
     const { seconds, rate, kills } = this.#options;
-    const accounts = this.#accounts;
+    const tracker = this.#tracker;
     const samples = Math.min(SAMPLES.max, Math.max(SAMPLES.min, Math.round(seconds / SAMPLES.everySeconds)));
     for (let origin = performance.now(); this.#samples.length < samples && this.#options.signal?.aborted !== true;) {
       if (this.#process.gone !== null) throw this.#process.gone;
-      if (accounts.unaccepted >= UNACCEPTED_MAX)
+      if (tracker.unaccepted >= UNACCEPTED_MAX)
         return {
           kind: 'backlog',
           detail: `${UNACCEPTED_MAX} inputs were waiting to be accepted: the fleet cannot keep up with ${rate} a second`,
         };
-      const inputAt = accounts.counts.sent / rate;
+      const inputAt = tracker.counts.sent / rate;
       const killAt = this.#kills < kills ? (seconds * (this.#kills + 1)) / (3 * kills) : Infinity;
       const sampleAt = (seconds * (this.#samples.length + 1)) / samples;
       const next = Math.min(inputAt, killAt, sampleAt);
       const waitMs = origin + 1000 * next - performance.now();
       if (waitMs > 0) await sleep(Math.min(waitMs, PAUSE_MS_MAX));
       else if (next === sampleAt) await this.#sample();
-      else if (next === inputAt) this.#process.tell(accounts.next(performance.now()));
+      else if (next === inputAt) this.#process.send(tracker.next(performance.now()));
       else {
         await this.#restart();
         origin = performance.now() - 1000 * next;
@@ -151,19 +151,19 @@ class Soak {
     this.#kills += 1;
     const opened = await this.start();
     if (!opened.ok) throw new ProcessGone(`after a kill, ${opened.problem.what}`);
-    for (const request of this.#accounts.afterRestart(performance.now())) this.#process.tell(request);
+    for (const request of this.#tracker.afterRestart(performance.now())) this.#process.send(request);
   }
 
   async #measure(): Promise<Reading> {
-    const reported = new Map(this.#accounts.committed);
+    const reported = new Map(this.#tracker.committed);
     this.#last = await this.#process.measure();
-    this.#accounts.reconcile(reported, this.#last);
+    this.#tracker.reconcile(reported, this.#last);
     return this.#last;
   }
 
   async #sample(): Promise<void> {
     const { heapBytes, rssBytes, handles, queued, running, suspended, deadLetters } = await this.#measure();
-    const { latencies, counts, unaccepted } = this.#accounts;
+    const { latencies, counts, unaccepted } = this.#tracker;
     const sorted = latencies.splice(0).toSorted((a, b) => a - b);
     const latency = (share: number): number | null =>
       sorted.length === 0 ? null : Math.round(sorted[Math.ceil(share * sorted.length) - 1]!);
@@ -182,14 +182,14 @@ class Soak {
 
   /** Waits for the open messages while they make progress. */
   async #settle(): Promise<void> {
-    const accounts = this.#accounts;
+    const tracker = this.#tracker;
     const began = performance.now();
-    if (!accounts.isRepeating) for (const request of accounts.repeats()) this.#process.tell(request);
-    for (let [open, changed] = [accounts.open, began]; ; await sleep(SETTLE.pollMs)) {
+    if (!tracker.isRepeating) for (const request of tracker.repeats()) this.#process.send(request);
+    for (let [open, changed] = [tracker.open, began]; ; await sleep(SETTLE.pollMs)) {
       const { queued, running } = await this.#measure();
       const now = performance.now();
-      if (open !== accounts.open || running > 0) [open, changed] = [accounts.open, now];
-      const isDone = open + queued + running === 0 && !accounts.isRepeating;
+      if (open !== tracker.open || running > 0) [open, changed] = [tracker.open, now];
+      const isDone = open + queued + running === 0 && !tracker.isRepeating;
       const limitMs = this.#options.signal?.aborted === true ? SETTLE.idleMs : SETTLE.maxMs;
       if (isDone || now - changed > SETTLE.idleMs || now - began > limitMs) return;
     }

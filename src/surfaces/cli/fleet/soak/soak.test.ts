@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Accounts } from './accounts.ts';
+import { InputTracker } from './accounts.ts';
 import { judgeGrowth } from './growth.ts';
 
 const STEADY = { restarts: 0, heapBytes: 50e6, handles: 40, backlog: 0, running: 0, suspended: 0 };
@@ -39,7 +39,7 @@ describe('growth', () => {
 
 describe('the accounts of a soak test', () => {
   it('send again what was not accepted before a kill, and await what was', () => {
-    const accounts = new Accounts();
+    const accounts = new InputTracker();
     for (const now of [0, 1]) accounts.next(now);
     accounts.receive({ is: 'accepted', input: 1, id: 'a' }, 2);
     expect(accounts.afterRestart(9)).toEqual([
@@ -53,7 +53,7 @@ describe('the accounts of a soak test', () => {
   });
 
   it('count a second id, a second completion, and a completion that the store lacks', () => {
-    const accounts = new Accounts();
+    const accounts = new InputTracker();
     accounts.next(0);
     accounts.receive({ is: 'accepted', input: 1, id: 'a' }, 0);
     accounts.afterRestart(0);

@@ -1,6 +1,6 @@
 /** Derives the findings and the verdict of `skein soak` from the measurements of a run. Does no I/O. */
 import { plural } from '../../../shared/terminal.ts';
-import { type Growth, judgeGrowth, type Minimum, riseOf, type Trend } from './growth.ts';
+import { type Growth, judgeGrowth, type Minimum, totalRise, type Trend } from './growth.ts';
 import type { SoakRun } from './run.ts';
 
 export interface Finding {
@@ -14,7 +14,7 @@ export interface Verdict {
   readonly growth: Growth | null;
 }
 
-export function verdictOf(run: SoakRun, minimum?: Minimum): Verdict {
+export function judgeSoakRun(run: SoakRun, minimum?: Minimum): Verdict {
   const { inputs, forgottenCompletions: forgotten, last, stopped } = run;
   const growth = judgeGrowth(run.samples, minimum);
   const findings: Finding[] = stopped === null ? [] : [stopped];
@@ -40,13 +40,13 @@ export function verdictOf(run: SoakRun, minimum?: Minimum): Verdict {
   return { verdict: findings.length > 0 ? 'failed' : growth === null ? 'too-short' : 'passed', findings, growth };
 }
 
-export function amountOf(measure: Trend['measure'], value: number): string {
+export function formatMeasure(measure: Trend['measure'], value: number): string {
   return measure === 'memory' ? `${(value / 1e6).toFixed(1)} MB` : String(value);
 }
 
 /** Each floor is the minimum of one quarter, so the first and the last are about three quarters of the judged inputs apart. */
 function describeGrowth({ measure, floors }: Trend, { inputs }: Growth): string {
-  const each = riseOf(floors) / (0.75 * inputs);
-  const rate = measure === 'memory' ? `${Math.round(each)} bytes` : each.toPrecision(2);
-  return `${measure} grew steadily from ${amountOf(measure, floors[0]!)} to ${amountOf(measure, floors.at(-1)!)}, about ${rate} per input`;
+  const perInput = totalRise(floors) / (0.75 * inputs);
+  const rate = measure === 'memory' ? `${Math.round(perInput)} bytes` : perInput.toPrecision(2);
+  return `${measure} grew steadily from ${formatMeasure(measure, floors[0]!)} to ${formatMeasure(measure, floors.at(-1)!)}, about ${rate} per input`;
 }

@@ -9,11 +9,11 @@ import type { Reply, Surface } from '../../../shared/surface.ts';
 import { type Cell, table } from '../../../shared/terminal.ts';
 
 export async function drillCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const here = unwrap(await openState(flags, surface));
-  const drilled = unwrap(await here.drill());
-  const { sound, steps, evidence } = drilled;
+  const state = unwrap(await openState(flags, surface));
+  const result = unwrap(await state.drill());
+  const { sound, steps, evidence } = result;
   return {
-    document: { schema: 'skein.drill.v1', ...drilled },
+    document: { schema: 'skein.drill.v1', ...result },
     text: (style) => [
       ...table(
         style,

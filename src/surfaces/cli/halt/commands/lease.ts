@@ -7,42 +7,42 @@ import { join, resolve } from 'node:path';
 import type { NatsLeases } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { keyOf } from '../halting.ts';
-import { refusalToLoosen } from '../../confirmation.ts';
+import { operatorKeyPath } from '../halting.ts';
+import { confirmRelaxation } from '../../confirmation.ts';
 import { iso } from '../../../shared/summary.ts';
 import { openState } from '../../../shared/home.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
 
-const FOLLOW = "skein lease follow 'ssh HOST skein lease serve --home /path/of/repository/.skein'";
+const FOLLOW_EXAMPLE = "skein lease follow 'ssh HOST skein lease serve --home /path/of/repository/.skein'";
 
 export async function leaseCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const [what = 'nothing', where] = flags.words;
+  const [action = 'nothing', source] = flags.words;
   // The stdout of `serve` carries the protocol to the follower.
-  const json = what !== 'serve' && wantsJson(surface, flags.on('json'));
-  const wrong = (why: string): Error => failure('usage', why, FOLLOW);
-  if (!['follow', 'serve', 'end'].includes(what)) throw wrong(`skein lease takes follow, serve or end, not ${what}`);
+  const json = action !== 'serve' && wantsJson(surface, flags.on('json'));
+  const usageError = (why: string): Error => failure('usage', why, FOLLOW_EXAMPLE);
+  if (!['follow', 'serve', 'end'].includes(action)) throw usageError(`skein lease takes follow, serve or end, not ${action}`);
   const nats = flags.text('nats');
-  if (nats !== null && (what === 'end' || where !== undefined))
-    throw wrong('--nats applies only to serve, and to follow without a source');
+  if (nats !== null && (action === 'end' || source !== undefined))
+    throw usageError('--nats applies only to serve, and to follow without a source');
   let home = flags.text('home');
   if (home === null) {
-    const here = unwrap(await openState(flags, surface, { create: what === 'follow' }));
-    home = here.home;
-  } else if (!existsSync((home = resolve(surface.cwd, home))) && what === 'serve') {
-    throw wrong(`${home} does not exist`); // leases from a directory that no one halts would give false safety
+    const state = unwrap(await openState(flags, surface, { create: action === 'follow' }));
+    home = state.home;
+  } else if (!existsSync((home = resolve(surface.cwd, home))) && action === 'serve') {
+    throw usageError(`${home} does not exist`); // leases from a directory that no one halts would give false safety
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
-  if (what === 'serve' && nats !== null) {
-    const leases = await overNats(home, nats, what, surface);
+  if (action === 'serve' && nats !== null) {
+    const leases = await connectNatsLeases(home, nats, action, surface);
     const stopped = Promise.withResolvers<void>();
-    const forget = surface.onSignal(() => stopped.resolve());
+    const stopListening = surface.onSignal(() => stopped.resolve());
     surface.stderr.write(`serving the halts of ${clean(home)} over NATS\n`);
-    await stopped.promise.finally(forget);
+    await stopped.promise.finally(stopListening);
     await leases.close();
     return 0;
   }
-  if (what === 'serve') {
+  if (action === 'serve') {
     try {
       await serveLeases(home, { readable: process.stdin, writable: process.stdout });
       return 0;
@@ -50,13 +50,13 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
       throw failure('refused', (error as Error).message, '');
     }
   }
-  if (what === 'end') {
-    if (!isFollowing(home)) throw wrong('this machine does not follow another one');
+  if (action === 'end') {
+    if (!isFollowing(home)) throw usageError('this machine does not follow another one');
     const loosens = ['this machine will ignore the halts of the other machine and run without its lease'];
-    const refused = await refusalToLoosen(flags, surface, loosens);
+    const refused = await confirmRelaxation(flags, surface, loosens);
     if (refused !== null) throw new ProblemError(refused);
     // `over` is false while the confirmations of other operators are still needed.
-    const { refusal, over } = endFollowing(home, keyOf(flags, surface));
+    const { refusal, over } = endFollowing(home, operatorKeyPath(flags, surface));
     if (refusal !== null) {
       const problem = { kind: 'refused', what: refusal.detail, details: [], next: 'skein operators' } as const;
       throw new ProblemError(problem);
@@ -71,8 +71,8 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
     };
   }
   const clockBoundMs = flags.number('clock-bound') ?? Infinity;
-  const leases = nats === null ? null : await overNats(home, nats, 'follow', surface);
-  const place = leases ?? sourceOf(where, surface);
+  const leases = nats === null ? null : await connectNatsLeases(home, nats, 'follow', surface);
+  const place = leases ?? resolveLeaseSource(source, surface);
   const stop = new AbortController();
   const forget = surface.onSignal(() => stop.abort());
   try {
@@ -83,9 +83,9 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
       signal: stop.signal,
       onChange(why) {
         const at = iso(surface.now());
-        const words = why === null ? 'lease active: work is allowed' : `no lease, work is stopped: ${clean(why)}`;
+        const text = why === null ? 'lease active: work is allowed' : `no lease, work is stopped: ${clean(why)}`;
         surface.stdout.write(
-          json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${words}\n`,
+          json ? `${JSON.stringify({ schema: 'skein.lease.v1', at, leased: why === null, why })}\n` : `${at}  ${text}\n`,
         );
       },
     });
@@ -96,15 +96,15 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
   return 0;
 }
 
-function sourceOf(where: string | undefined, { cwd }: Surface): { readonly home: string } | { readonly command: string } {
-  if (where === undefined) throw failure('usage', '`lease follow` requires a directory or a command, or --nats', FOLLOW);
-  const other = resolve(cwd, where);
+function resolveLeaseSource(source: string | undefined, { cwd }: Surface): { readonly home: string } | { readonly command: string } {
+  if (source === undefined) throw failure('usage', '`lease follow` requires a directory or a command, or --nats', FOLLOW_EXAMPLE);
+  const other = resolve(cwd, source);
   if (existsSync(other)) return { home: existsSync(join(other, '.git')) ? join(other, '.skein') : other };
-  if (where.includes(' ')) return { command: where };
-  throw failure('usage', `${where} is neither a directory nor a command`, FOLLOW);
+  if (source.includes(' ')) return { command: source };
+  throw failure('usage', `${source} is neither a directory nor a command`, FOLLOW_EXAMPLE);
 }
 
-async function overNats(home: string, url: string, role: 'serve' | 'follow', { stderr }: Surface): Promise<NatsLeases> {
+async function connectNatsLeases(home: string, url: string, role: 'serve' | 'follow', { stderr }: Surface): Promise<NatsLeases> {
   const { openNatsLeases } = await import('../../../../platform/index.ts');
   return openNatsLeases(home, url, role, (detail) => stderr.write(`${clean(detail)}\n`)).catch((error: Error) => {
     throw failure('refused', error.message, '');

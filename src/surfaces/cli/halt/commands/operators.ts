@@ -6,18 +6,18 @@ import { ANY_KEY, HALTS_ONLY } from '../../../../core/protocol/halt-order.ts';
 import { failure, unwrap, ProblemError } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
-import { keyOf } from '../halting.ts';
+import { operatorKeyPath } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 import type { Style } from '../../../shared/terminal.ts';
 
-const SET = 'skein operators set risk=<key> compliance=<key> --needs 2';
+const SET_EXAMPLE = 'skein operators set risk=<key> compliance=<key> --needs 2';
 
 export async function operatorsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [what = 'list', ...words] = flags.words;
-  if (what !== 'list' && what !== 'key' && what !== 'set')
-    throw failure('usage', `unknown operators command "${what}": use list, key or set`, 'skein operators');
-  if (what === 'key') {
+  const [action = 'list', ...words] = flags.words;
+  if (action !== 'list' && action !== 'key' && action !== 'set')
+    throw failure('usage', `unknown operators command "${action}": use list, key or set`, 'skein operators');
+  if (action === 'key') {
     const [path] = words;
     if (path === undefined)
       throw failure('usage', '`operators key` requires the path of a private key file', 'skein operators key ~/.skein-operator');
@@ -27,11 +27,11 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
     return { document: { schema: 'skein.operator-key.v1', publicKey }, text: () => [publicKey] };
   }
   const signers = words.map((word) => ({ role: word.split('=', 1)[0]!, publicKey: word.slice(word.indexOf('=') + 1) }));
-  const key = keyOf(flags, surface);
-  if (what === 'set' && signers.length === 0)
-    throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET);
+  const key = operatorKeyPath(flags, surface);
+  if (action === 'set' && signers.length === 0)
+    throw failure('usage', '`operators set` requires at least one ROLE=PUBLIC_KEY argument', SET_EXAMPLE);
   const report = await operate(flags, surface, haltTarget('global'), ({ halts }) =>
-    what === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
+    action === 'list' ? halts.operators(key) : halts.setOperators({ signers, resumeNeeds: flags.number('needs') ?? 1 }, key),
   ).catch((error: unknown) => {
     if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
     throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });
@@ -40,7 +40,7 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
 }
 
 function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsReport, style: Style): string[] {
-  const people = operators.filter(({ role }) => role !== HALTS_ONLY);
+  const withRole = operators.filter(({ role }) => role !== HALTS_ONLY);
   const named = operators.map(({ role, ...rest }) => ({ ...rest, name: role === HALTS_ONLY ? 'halts only' : role }));
   const width = Math.max(...named.map(({ name }) => name.length));
   // Keys are never truncated, so that they can be copied.
@@ -48,13 +48,13 @@ function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsRep
     ({ name, publicKey: key, you }) =>
       `${style.paint('strong', name.padEnd(width))}  ${key === ANY_KEY ? 'anyone who can write to the database' : key}${you ? `  ${style.paint('dim', 'you')}` : ''}`,
   );
-  const stranger = operators.every(({ you, role, publicKey: key }) => !you && (key !== ANY_KEY || role === HALTS_ONLY));
+  const isNotOperator = operators.every(({ you, role, publicKey: key }) => !you && (key !== ANY_KEY || role === HALTS_ONLY));
   return [
     ...rows,
     resumeNeeds === 1
-      ? `any of these keys can halt; ${people.length === 1 ? people[0]!.role : 'any key with a role'} can resume`
+      ? `any of these keys can halt; ${withRole.length === 1 ? withRole[0]!.role : 'any key with a role'} can resume`
       : `any of these keys can halt; resuming requires ${resumeNeeds} operators with different roles`,
-    ...(stranger ? [`your key ${publicKey} is not an operator key`] : []),
+    ...(isNotOperator ? [`your key ${publicKey} is not an operator key`] : []),
     ...(waiting === null
       ? []
       : [

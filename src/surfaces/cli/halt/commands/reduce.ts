@@ -3,9 +3,9 @@
  * work and starts no new agent.
  */
 import type { Parsed } from '../../../shared/flags.ts';
-import { order } from '../halting.ts';
+import { issueHalt } from '../halting.ts';
 import type { Surface, Reply } from '../../../shared/surface.ts';
 
 export async function reduceCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  return order('REDUCING', flags, surface);
+  return issueHalt('REDUCING', flags, surface);
 }

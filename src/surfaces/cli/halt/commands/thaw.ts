@@ -3,17 +3,17 @@ import { haltScope, thaw } from '../../../../operations/halts.ts';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
-import { keyOf } from '../halting.ts';
+import { operatorKeyPath } from '../halting.ts';
 import { freezeMesh } from '../../mesh/client.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
-import { confirmation, liftedText } from '../lifting.ts';
+import { liftConfirmation, liftedText } from '../lifting.ts';
 
 export async function thawCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
-  const ofMesh = await freezeMesh('thaw', flags, surface);
-  if (ofMesh !== null) return ofMesh;
-  const request = { scope: haltScope(flags.words[0]), reason: flags.text('reason') ?? undefined, key: keyOf(flags, surface) };
+  const meshExit = await freezeMesh('thaw', flags, surface);
+  if (meshExit !== null) return meshExit;
+  const request = { scope: haltScope(flags.words[0]), reason: flags.text('reason') ?? undefined, key: operatorKeyPath(flags, surface) };
   return operate(flags, surface, haltTarget(request.scope), async (deployment) => {
-    const thawed = await thaw(deployment, request, confirmation(deployment, flags, surface));
+    const thawed = await thaw(deployment, request, liftConfirmation(deployment, flags, surface));
     return { document: { schema: 'skein.thaw.v1', thawed }, text: (style) => liftedText(thawed, deployment, style) };
   });
 }

@@ -13,19 +13,19 @@ import {
   restoreBackup,
   serveMesh,
 } from '../../../../features/mesh/index.ts';
-import { targetWord } from '../../../../operations/mesh-targets.ts';
-import { meshPlace } from '../../../../platform/index.ts';
+import { normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
+import { findProjectRoot } from '../../../../platform/index.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
-import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
-import { settingsOf } from '../../config/config.ts';
+import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
+import { resolveSettings } from '../../config/config.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { askMesh, membersInstead, once, watchMesh } from '../client.ts';
+import { askMesh, memberCommandsIfFleet, delay, watchMesh } from '../client.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { AGENTS_MAX } from '../../help/mesh-flags.ts';
 import { checkFlags } from '../member-flags.ts';
-import { windowsOf } from '../on-call.ts';
-import { saySentence } from '../sentence.ts';
-import { emit, type ExitCode, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { parseOnCallHours } from '../on-call.ts';
+import { sendSentence } from '../sentence.ts';
+import { emit, type ExitCode, streamStyle, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 const ACTIONS = [
   'status',
@@ -54,8 +54,8 @@ const ACTIONS = [
   'act',
   'gather',
 ];
-const GONE_LOOK_MS = 100;
-const GONE_LOOKS_MAX = 600; // generous, because a mesh that is still starting finishes that first
+const SHUTDOWN_POLL_MS = 100;
+const SHUTDOWN_POLLS_MAX = 600; // generous, because a mesh that is still starting finishes that first
 
 export async function meshCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
@@ -70,16 +70,16 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'gather':
       return (await import('../member-calls.ts'))[action](flags, surface);
     case 'status':
-      return askMesh({ verb: 'status', target: targetWord(first ?? 'mesh') ?? 'mesh' }, flags, surface);
+      return askMesh({ verb: 'status', target: normalizeMeshTarget(first ?? 'mesh') ?? 'mesh' }, flags, surface);
     case 'up':
       return up(flags, surface);
     case 'down': {
       const code = await askMesh({ verb: 'down' }, flags, surface);
       if (code !== 0) return code;
       // Wait until the mesh has closed its files, so that a restore or a new mesh can follow immediately.
-      for (let looks = 0; looks < GONE_LOOKS_MAX && meshIsLive(meshPlace(surface.cwd)); looks++)
+      for (let polls = 0; polls < SHUTDOWN_POLLS_MAX && meshIsLive(findProjectRoot(surface.cwd)); polls++)
         // oxlint-disable-next-line no-await-in-loop -- one look after another
-        await once(surface, GONE_LOOK_MS);
+        await delay(surface, SHUTDOWN_POLL_MS);
       return code;
     }
     case 'daily':
@@ -89,7 +89,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'conflicts': {
       const [type, hours, before] = [flags.text('type'), flags.number('hours'), flags.text('before')];
       const asked = {
-        ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (targetWord(first) ?? 'mesh') }),
+        ...(first === undefined ? {} : { target: /^\d+$/.test(first) ? `agent/${first}` : (normalizeMeshTarget(first) ?? 'mesh') }),
         ...(type === null ? {} : { type }),
         ...(hours === null ? {} : { hours }),
         ...(before === null ? {} : { before }),
@@ -102,13 +102,13 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return askMesh({ verb: 'resolve', target: words[0]!, text: words.slice(1).join(' ') }, flags, surface);
     case 'freeze':
     case 'thaw': {
-      const members = await membersInstead(flags, surface);
-      if (members === null) return askMesh({ verb: action, target: targetWord(first) ?? 'mesh' }, flags, surface);
+      const members = await memberCommandsIfFleet(flags, surface);
+      if (members === null) return askMesh({ verb: action, target: normalizeMeshTarget(first) ?? 'mesh' }, flags, surface);
       if (words.length > 1) throw failure('usage', `unexpected argument "${words[1]}"`, 'skein help mesh');
       return members.changeMembers(action === 'thaw' ? 'heal' : 'quarantine', first, flags, surface);
     }
     case 'calibrate':
-      return askMesh({ verb: 'calibrate', target: targetWord(words[0]) ?? 'mesh' }, flags, surface);
+      return askMesh({ verb: 'calibrate', target: normalizeMeshTarget(words[0]) ?? 'mesh' }, flags, surface);
     case 'add': {
       const count = Number(words[0] ?? 1_000);
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
@@ -121,7 +121,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return askMesh({ verb: action, target: words[0] ?? '', capability: words[1] ?? '' }, flags, surface);
     case 'kill': {
       const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
-      const target = targetWord(words.find((word) => word !== share)) ?? 'mesh';
+      const target = normalizeMeshTarget(words.find((word) => word !== share)) ?? 'mesh';
       if (Number.parseFloat(share ?? '0') > 100)
         throw failure('usage', `cannot kill ${share} of the agents: the maximum is 100%`, 'skein mesh kill 1%');
       if (share === undefined && target === 'mesh')
@@ -151,7 +151,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       return askMesh({ verb: action, job, text, name }, flags, surface);
     }
     case 'on-call': {
-      const windows = windowsOf(words.slice(1).join(' ') || 'always');
+      const windows = parseOnCallHours(words.slice(1).join(' ') || 'always');
       if (first === undefined || windows === null)
         throw failure(
           'usage',
@@ -176,7 +176,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'backup':
     case 'restore':
       if (first === undefined) throw failure('usage', `${action} needs a file`, `skein mesh ${action} mesh.backup`);
-      if (action === 'restore' && !meshIsLive(meshPlace(surface.cwd))) return restore(path(surface.cwd, first), json, surface);
+      if (action === 'restore' && !meshIsLive(findProjectRoot(surface.cwd))) return restore(path(surface.cwd, first), json, surface);
       return askMesh({ verb: action, text: path(surface.cwd, first) }, flags, surface);
     default: {
       if (flags.words.length === 1 && !action.includes(' ') && !/^(yes|yeah|no|nope|ok|okay|sure)\W*$/i.test(action))
@@ -185,13 +185,13 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
           `unknown mesh command "${action}"${hint(action, ACTIONS)}`,
           `skein mesh [${ACTIONS.join('|')}], or a sentence`,
         );
-      return saySentence(flags, surface);
+      return sendSentence(flags, surface);
     }
   }
 }
 
 async function restore(file: string, json: boolean, surface: Surface): Promise<ExitCode> {
-  const done = unwrap(await restoreBackup(file, join(meshPlace(surface.cwd), '.skein')));
+  const done = unwrap(await restoreBackup(file, join(findProjectRoot(surface.cwd), '.skein')));
   const { agents, records, started } = done;
   emit(surface, json, { schema: 'skein.mesh-restore.v1', ...done }, (style) => [
     `restored ${agents} agents and ${records} records`,
@@ -201,7 +201,7 @@ async function restore(file: string, json: boolean, surface: Surface): Promise<E
 }
 
 async function report(file: string, json: boolean, surface: Surface): Promise<ExitCode> {
-  const answer = unwrap(await callMesh(meshPlace(surface.cwd), { verb: 'report' }));
+  const answer = unwrap(await callMesh(findProjectRoot(surface.cwd), { verb: 'report' }));
   const { meshPage } = await import('../../../report/mesh-page.ts');
   await writeFile(file, meshPage(answer.data as MeshReport));
   emit(surface, json, { schema: 'skein.mesh-report.v1', file, synthetic: answer.synthetic === true }, () => [file]);
@@ -210,7 +210,7 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
 
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const place = meshPlace(surface.cwd);
+  const place = findProjectRoot(surface.cwd);
   const [agents, hosts, port] = [flags.number('agents') ?? 30_000, flags.number('hosts') ?? 2, flags.number('listen')];
   const work = flags.text('work') ?? 'none';
   const programs = unwrap(
@@ -220,20 +220,20 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       env: surface.env,
     }),
   );
-  const settings = unwrap(settingsOf(flags, surface.env, {}));
-  unwrap(limitsOfNobody(flags, Object.keys(programs)));
+  const settings = unwrap(resolveSettings(flags, surface.env, {}));
+  unwrap(checkLimitTargets(flags, Object.keys(programs)));
   const { agentsMax, costMax, allowances } = settings;
-  const taken = { kind: 'refused', what: 'a mesh is already running here', details: [], next: 'skein status mesh' } as const;
-  if (meshIsLive(place)) throw new ProblemError(taken);
+  const alreadyRunning = { kind: 'refused', what: 'a mesh is already running here', details: [], next: 'skein status mesh' } as const;
+  if (meshIsLive(place)) throw new ProblemError(alreadyRunning);
   let end = (): void => {};
-  const over = new Promise<void>((resolve) => (end = resolve));
+  const ended = new Promise<void>((resolve) => (end = resolve));
   const server = await serveMesh(place, () => end()).catch((error: unknown) => {
     if (meshIsLive(place)) return null; // another mesh started at the same time
     throw error;
   });
-  if (server === null) throw new ProblemError(taken);
+  if (server === null) throw new ProblemError(alreadyRunning);
   try {
-    const style = styleOf(surface, surface.stderr);
+    const style = streamStyle(surface, surface.stderr);
     surface.stderr.write(
       `${style.paint('dim', `starting ${agents} agents in ${hosts} host threads and measuring the path to each`)}\n`,
     );
@@ -255,17 +255,17 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       throw failure('missing', (error as Error).message, 'skein mesh up --listen 0');
     }
     server.up(live);
-    const forget = surface.onSignal(() => end());
+    const stopListening = surface.onSignal(() => end());
     const { synthetic } = live;
     const document = { schema: 'skein.mesh-up.v1', agents: live.size, synthetic, hosts, work, pid: process.pid, place, address };
-    emit(surface, json, document, (look) => [
-      `${look.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${look.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
-      ...(address === null ? [] : [look.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
+    emit(surface, json, document, (outputStyle) => [
+      `${outputStyle.paint('strong', `${live.size} ${synthetic ? 'synthetic ' : ''}agents are up`)}  ${outputStyle.paint('dim', 'in another terminal: skein status mesh, skein broadcast "...", skein ask "...", skein mesh down')}`,
+      ...(address === null ? [] : [outputStyle.paint('dim', `${address}/metrics, /healthz and /readyz`)]),
     ]);
     // On a terminal, show the same live view as `skein top`.
-    if (!json) void watchMesh(surface, over);
-    await over;
-    forget();
+    if (!json) void watchMesh(surface, ended);
+    await ended;
+    stopListening();
     await live.close();
     return 0;
   } finally {

@@ -6,13 +6,13 @@ import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/su
 export async function topCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   if (json || flags.on('once')) return askMesh({ verb: 'top' }, flags, surface);
-  let leave = (): void => {};
-  const left = new Promise<void>((resolve) => (leave = resolve));
-  const forget = surface.onSignal(() => leave());
+  let stop = (): void => {};
+  const stopped = new Promise<void>((resolve) => (stop = resolve));
+  const stopListening = surface.onSignal(() => stop());
   try {
-    const problem = await watchMesh(surface, left);
+    const problem = await watchMesh(surface, stopped);
     return problem === null ? 0 : fail(surface, json, problem);
   } finally {
-    forget();
+    stopListening();
   }
 }

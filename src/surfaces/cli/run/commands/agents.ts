@@ -12,42 +12,42 @@ import { definedAgents } from '../../config/config.ts';
 const ACTIONS = ['list', 'show', 'reset'];
 
 export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const wrong = (what: string, next: string): Error => failure('usage', what, next);
+  const usageError = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name] = flags.words;
   if (!ACTIONS.includes(action))
-    throw wrong(
+    throw usageError(
       `skein agents has no subcommand "${action}"${hint(action, ACTIONS)}`,
       'skein agents [list | show NAME | reset NAME]',
     );
-  if (action === 'list' && name !== undefined) throw wrong('skein agents list takes no name', 'skein agents show NAME');
-  if (action !== 'list' && name === undefined) throw wrong(`skein agents ${action} needs the name of an agent`, 'skein agents');
-  const here = unwrap(await surface.openFleet(surface.cwd));
+  if (action === 'list' && name !== undefined) throw usageError('skein agents list takes no name', 'skein agents show NAME');
+  if (action !== 'list' && name === undefined) throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
+  const runs = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'reset') {
-    const { attempts } = unwrap(await here.resetAgent(name!));
+    const { attempts } = unwrap(await runs.resetAgent(name!));
     return {
       document: { schema: 'skein.agent-reset.v1', agent: name, attempts },
       text: () => [`agent ${clean(name!)} was reset; no longer counted: ${plural(attempts, 'attempt')}`],
     };
   }
-  const file = unwrap(await skeinFile(here.repository));
-  const { agents, unreadable } = unwrap(await here.agents(definedAgents(file)));
+  const file = unwrap(await skeinFile(runs.repository));
+  const { agents, unreadable } = unwrap(await runs.agents(definedAgents(file)));
   const warnings = unreadable.map((line) => `not counted: ${clean(line)}`);
   if (action === 'list') {
     return {
-      document: { schema: 'skein.agents.v1', agents: agents.map(documentOf), unreadable },
+      document: { schema: 'skein.agents.v1', agents: agents.map(agentDocument), unreadable },
       text: (style) => [...listText(agents, style), ...warnings],
     };
   }
   const names = agents.map((each) => each.name);
   const agent = agents.find((each) => each.name === name);
-  if (agent === undefined) throw wrong(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
+  if (agent === undefined) throw usageError(`there is no agent "${name}" in this repository${hint(name!, names)}`, 'skein agents');
   return {
-    document: { schema: 'skein.agent.v1', ...documentOf(agent), weights: WEIGHTS, unreadable },
+    document: { schema: 'skein.agent.v1', ...agentDocument(agent), weights: WEIGHTS, unreadable },
     text: (style) => [...detailText(agent, style), ...warnings],
   };
 }
 
-function documentOf(agent: AgentProfile): object {
+function agentDocument(agent: AgentProfile): object {
   return { ...agent, resetAt: agent.resetAt === null ? null : iso(agent.resetAt) };
 }
 
@@ -60,8 +60,8 @@ function listText(agents: readonly AgentProfile[], style: Style): string[] {
     { text: reputation.attempts === 0 ? '-' : reputation.parts.accuracy.toFixed(2) },
     { text: String(reputation.landed) },
     { text: String(reputation.reverted), tone: reputation.reverted > 0 ? 'alarm' : 'plain' },
-    { text: amount(attemptPrice) },
-    { text: amount(reputation.costPerLanded) },
+    { text: formatCost(attemptPrice) },
+    { text: formatCost(reputation.costPerLanded) },
     { text: capabilities.join(', '), tone: 'dim' },
   ]);
   return table(style, [head.map((text): Cell => ({ text, tone: 'dim' })), ...rows], [7, 0], 0);
@@ -71,9 +71,9 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   const { name, description, capabilities, attemptPrice, reputation, reverts, otherAttempts, resetAt } = agent;
   const { parts, successes, failures, shares, tasks, costPerLanded, meanCost, builtOn, takenOver } = reputation;
   const reasons: Record<keyof typeof parts, string> = {
-    accuracy: `first attempts: ${decayed(successes)} passed, ${decayed(failures)} failed or reverted`,
-    contribution: `credited with ${decayed(shares)} of ${decayed(tasks)} tasks`,
-    efficiency: `${amount(costPerLanded)} per landed change, ${amount(meanCost)} per attempt`,
+    accuracy: `first attempts: ${formatDecayedCount(successes)} passed, ${formatDecayedCount(failures)} failed or reverted`,
+    contribution: `credited with ${formatDecayedCount(shares)} of ${formatDecayedCount(tasks)} tasks`,
+    efficiency: `${formatCost(costPerLanded)} per landed change, ${formatCost(meanCost)} per attempt`,
     trust: `others built on ${plural(builtOn, 'change')}, took over ${plural(takenOver, 'task')}`,
   };
   const rows = (Object.keys(parts) as (keyof typeof parts)[]).map((part): Cell[] => [
@@ -83,7 +83,7 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   ]);
   const counts = `${plural(reputation.attempts, 'attempt')}, ${reputation.landed} landed, ${reputation.reverted} reverted`;
   const notes = [
-    ...reputation.capabilities.map((each) => `${each.name}: ${decayed(each.successes)} passed, ${decayed(each.failures)} failed`),
+    ...reputation.capabilities.map((each) => `${each.name}: ${formatDecayedCount(each.successes)} passed, ${formatDecayedCount(each.failures)} failed`),
     ...reverts.map(({ run, task, commit }) => `reverted by ${commit.slice(0, 8)}: task ${clean(task)} of run ${run}`),
     ...(reputation.repaired === 0
       ? []
@@ -105,10 +105,10 @@ function detailText(agent: AgentProfile, style: Style): string[] {
   ];
 }
 
-function amount(micros: number | null): string {
+function formatCost(micros: number | null): string {
   return micros === null ? '-' : money(micros);
 }
 
-function decayed(count: number): string {
+function formatDecayedCount(count: number): string {
   return String(Number(count.toFixed(2)));
 }

@@ -7,11 +7,11 @@ import { readRun } from '../../../shared/reading.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 
 export async function compareCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const here = unwrap(await surface.openFleet(surface.cwd));
+  const runs = unwrap(await surface.openFleet(surface.cwd));
   const summaries = [];
   for (const word of flags.words.length === 0 ? [undefined] : flags.words) {
-    const run = unwrap(await chosenRun(here, word));
-    const read = unwrap(await readRun(here, run, surface));
+    const run = unwrap(await chosenRun(runs, word));
+    const read = unwrap(await readRun(runs, run, surface));
     summaries.push(read.summary);
   }
   const [a, b] = summaries;

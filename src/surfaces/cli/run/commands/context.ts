@@ -2,22 +2,22 @@
  * `skein context [run] [task]`: prints the verified results of landed tasks, or the prompt prefix that model agents share. It
  * changes nothing.
  */
-import { prefixesOf, resultLines, resultsOf } from '../../../../features/run/context/run-context.ts';
+import { sharedPromptPrefixes, resultLines, landedResults } from '../../../../features/run/context/run-context.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { openState } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { select } from './logs.ts';
+import { selectRunAndTask } from './logs.ts';
 
 export async function contextCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const here = unwrap(await openState(flags, surface));
-  const { reading, task } = unwrap(await select(here, flags.words));
+  const runs = unwrap(await openState(flags, surface));
+  const { reading, task } = unwrap(await selectRunAndTask(runs, flags.words));
   const { view } = reading;
   const { run, base } = view.run.spec;
   if (flags.on('prefix')) {
     if (task !== null) throw failure('usage', '--prefix takes no task: all tasks share it', `skein context ${run} --prefix`);
-    const prefixes = await prefixesOf(here.repository, view);
+    const prefixes = await sharedPromptPrefixes(runs.repository, view);
     if (prefixes === null) {
       const what = `the base commit ${base} of run ${run} is no longer in this repository`;
       throw failure('missing', what, `git fetch origin ${base}`);
@@ -33,7 +33,7 @@ export async function contextCommand(flags: Parsed, surface: Surface): Promise<R
             ]),
     };
   }
-  const results = resultsOf(view, view.tasks.find(({ spec }) => spec.id === task)?.spec);
+  const results = landedResults(view, view.tasks.find(({ spec }) => spec.id === task)?.spec);
   return {
     document: { schema: 'skein.context.v1', run, task, results },
     text: (style) => {

@@ -1,7 +1,7 @@
 /** `skein init`: writes skein.yaml with what was detected, or a starter fleet outside git. It never overwrites a file. */
 import { lstat, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { requestOf, settingsOf } from '../../config/config.ts';
+import { buildRunRequest, resolveSettings } from '../../config/config.ts';
 import { isOutsideGit } from '../../git-directory.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -20,15 +20,15 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
   if (!opened.ok) return isOutsideGit(surface) ? writeStarter() : fail(surface, json, opened.problem);
   const fleet = opened.value;
   // Use the pure defaults, ignoring environment variables and any existing skein.yaml.
-  const settings = unwrap(settingsOf(flags, {}, {}));
-  const request = unwrap(requestOf(surface.cwd, flags, {}, {}, settings));
+  const settings = unwrap(resolveSettings(flags, {}, {}));
+  const request = unwrap(buildRunRequest(surface.cwd, flags, {}, {}, settings));
   const prepared = unwrap(await fleet.prepare(request));
   const text = skeinYaml(prepared);
   const path = join(fleet.repository, 'skein.yaml');
 
   if (flags.on('print')) {
     // Print the YAML even when piped, for `skein init --print > file`. `--json` prints the document.
-    if (flags.on('json')) emit(surface, true, documentOf(path, false, text), () => []);
+    if (flags.on('json')) emit(surface, true, initDocument(path, false, text), () => []);
     else surface.stdout.write(text);
     return 0;
   }
@@ -36,8 +36,8 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
     await writeFile(path, text, { flag: 'wx' });
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
-    const there = (await lstat(path).catch(() => null)) !== null;
-    if (code !== 'EEXIST' && !there) throw failure('missing', `skein.yaml cannot be written: ${message}`, 'skein init --print');
+    const exists = (await lstat(path).catch(() => null)) !== null;
+    if (code !== 'EEXIST' && !exists) throw failure('missing', `skein.yaml cannot be written: ${message}`, 'skein init --print');
     const changes = changedLines(await readFile(path, 'utf8').catch(() => ''), text);
     const more = changes.length > LINES_MAX ? [`and ${changes.length - LINES_MAX} more lines`] : [];
     throw failure(
@@ -50,11 +50,11 @@ export async function initCommand(flags: Parsed, surface: Surface): Promise<Exit
     );
   }
   return {
-    document: documentOf(path, true, text),
+    document: initDocument(path, true, text),
     text: () => [`wrote ${path}`, 'It holds the detected defaults. Edit it, then run skein plan to see the effect.'],
   };
 }
 
-function documentOf(path: string, written: boolean, text: string): InitDocument {
+function initDocument(path: string, written: boolean, text: string): InitDocument {
   return { schema: 'skein.init.v1', path, written, text };
 }

@@ -7,15 +7,15 @@ import { chosenRun } from '../../../../operations/run-names.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { verdictRow } from '../report.ts';
-import { resolveOptions } from '../resolve-options.ts';
-import { verdictOf } from '../../../shared/summary.ts';
+import { conflictResolutionOptions } from '../resolve-options.ts';
+import { verdictDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural, table } from '../../../shared/terminal.ts';
 
 export async function landCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const fleet = unwrap(await surface.openFleet(surface.cwd));
   const run = unwrap(await chosenRun(fleet, flags.words[0]));
-  const [dryRun, shown, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
+  const [dryRun, expectedPlan, by = ''] = [flags.on('dry-run'), flags.text('plan'), surface.env['SKEIN_ON_BEHALF_OF']];
   const {
     branch,
     how,
@@ -27,15 +27,15 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     plan,
   } = unwrap(
     await fleet.land(run, flags.words.slice(1), {
-      ...(await resolveOptions(flags, surface, fleet.repository)),
+      ...(await conflictResolutionOptions(flags, surface, fleet.repository)),
       hooks: !flags.on('no-verify'),
       ...(dryRun ? { dryRun } : {}),
-      ...(shown === null ? {} : { plan: shown }),
+      ...(expectedPlan === null ? {} : { plan: expectedPlan }),
       ...(by === '' ? {} : { by }),
     }),
   );
   const read = flags.words.length > 1 ? null : await fleet.read(run);
-  const left = read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
+  const unfinished = read?.ok === true ? read.value.view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length : 0;
   const document = {
     schema: 'skein.land.v1',
     run,
@@ -44,7 +44,7 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
     from,
     to,
     tasks,
-    verdicts: verdicts.map(verdictOf),
+    verdicts: verdicts.map(verdictDocument),
     notes,
     ...(dryRun ? { dryRun, plan: plan ?? null } : {}),
   };
@@ -63,11 +63,11 @@ export async function landCommand(flags: Parsed, surface: Surface): Promise<Repl
         `${style.paint('strong', name)}  ${move}  ${style.paint('dim', plural(tasks.length, 'task'))}`,
         ...table(
           style,
-          verdicts.map((verdict) => verdictRow(verdictOf(verdict), '', style)),
+          verdicts.map((verdict) => verdictRow(verdictDocument(verdict), '', style)),
           [2],
         ),
         ...notes.map((note) => clean(note)),
-        ...(left === 0 ? [] : [`not included: ${plural(left, 'unfinished task')}; see skein status ${run}`]),
+        ...(unfinished === 0 ? [] : [`not included: ${plural(unfinished, 'unfinished task')}; see skein status ${run}`]),
         ...(how === 'already there' ? [] : ['', last]),
       ];
     },

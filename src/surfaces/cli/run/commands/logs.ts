@@ -13,7 +13,7 @@ import { RunTranscripts, type Transcript, type TranscriptEvent } from '../../../
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
-import { type ExitCode, styleOf, type Surface, wantsJson } from '../../../shared/surface.ts';
+import { type ExitCode, streamStyle, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { outcomeText } from '../../../shared/summary-text.ts';
 import { clean } from '../../../shared/terminal.ts';
 import { eventLines } from '../transcript-text.ts';
@@ -45,7 +45,7 @@ export function logsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> 
   const [word = null, only] = flags.words;
   return operate(flags, surface, hostTarget(word), async (deployment) => {
     const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
-    const selected = runs && (await select(runs, flags.words));
+    const selected = runs && (await selectRunAndTask(runs, flags.words));
     // Arguments that name no run or task may name a fleet or flow.
     const logs = selected?.ok === true ? null : await deployment.flowLogs(word);
     if (logs === null) return printRun(runs!, unwrap(selected!), flags, surface);
@@ -73,7 +73,7 @@ async function printRun({ repository }: Fleet, selected: Selection, flags: Parse
 }
 
 /** Resolves `[run] [task]`. A single argument names a run if that run exists, and otherwise a task of the newest run. */
-export async function select(fleet: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
+export async function selectRunAndTask(fleet: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
   const read = async (word: string | undefined): Promise<Outcome<RunReading>> => {
     const run = await chosenRun(fleet, word);
     return run.ok ? fleet.read(run.value) : run;
@@ -112,8 +112,8 @@ async function* attemptsSoFar(
       const outcome = attempt.outcome === 'running' && !isRunning ? 'interrupted' : attempt.outcome;
       const own = transcripts.read(key, agent);
       if (own !== null && own.events.length > 0) {
-        const isCut = !isRunning && own.events.at(-1)?.type !== 'end';
-        yield { ...own, outcome, note: isCut ? 'the transcript is incomplete: Skein was killed or the disk was full' : null };
+        const isIncomplete = !isRunning && own.events.at(-1)?.type !== 'end';
+        yield { ...own, outcome, note: isIncomplete ? 'the transcript is incomplete: Skein was killed or the disk was full' : null };
       } else if (isRunning) yield { ...key, role: 'agent', agent, outcome, events: [], note: null };
       // oxlint-disable-next-line no-await-in-loop -- one attempt in memory at a time
       else yield { ...key, role: 'agent', agent, outcome, ...(await rebuild(task, attempt)) };
@@ -168,7 +168,7 @@ function textPrinter(surface: Surface, { reading, task: wanted }: Selection, ful
   let current = '';
   return {
     attempt: ({ task, fence, role, agent, outcome, events, note }) => {
-      const style = styleOf(surface, surface.stdout);
+      const style = streamStyle(surface, surface.stdout);
       const key = `${role}/${fence}/${task}`;
       const since = began.get(key) ?? events[0]?.at;
       if (since !== undefined) began.set(key, since);

@@ -5,8 +5,8 @@
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';
-import { rehearsalLines, rehearsalOf } from '../rehearsal.ts';
-import { prepareFrom } from '../request.ts';
+import { estimateLines, estimateRun } from '../rehearsal.ts';
+import { prepareRunFromFlags } from '../request.ts';
 import { planDocument } from '../../../shared/summary.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
 
@@ -15,9 +15,9 @@ export async function planCommand(flags: Parsed, surface: Surface): Promise<Exit
   if (flags.text('from') !== null) return (await import('../draft.ts')).draftTasks(flags, surface, json);
   if (flags.text('out') !== null || flags.on('force'))
     throw failure('usage', '--out and --force need --from', 'skein plan --from SPEC.md --agent claude');
-  const ready = unwrap(await prepareFrom(flags, surface));
+  const ready = unwrap(await prepareRunFromFlags(flags, surface));
   const { fleet, prepared, settings } = ready;
-  const rehearsal = await rehearsalOf(ready);
+  const rehearsal = await estimateRun(ready);
   const document = {
     ...planDocument(prepared, fleet.repository, surface.versions),
     ...(rehearsal === null ? {} : { rehearsal }),
@@ -26,7 +26,7 @@ export async function planCommand(flags: Parsed, surface: Surface): Promise<Exit
     document,
     text: (style) => [
       ...planText(prepared, settings, style),
-      ...(rehearsal === null ? [] : ['', ...rehearsalLines(rehearsal, style)]),
+      ...(rehearsal === null ? [] : ['', ...estimateLines(rehearsal, style)]),
     ],
   };
 }

@@ -7,7 +7,7 @@ import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { type Reply, skeinFile, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { resolveOptions } from '../resolve-options.ts';
+import { conflictResolutionOptions } from '../resolve-options.ts';
 
 const PRINTED: PullRequest = { published: false, why: '--print', commands: [] };
 
@@ -24,7 +24,7 @@ export async function prCommand(flags: Parsed, surface: Surface): Promise<Reply>
     ...(remote === null ? {} : { remote }),
     ...(base === null ? {} : { base }),
     ...(forge === undefined ? {} : { forge }),
-    ...(await resolveOptions(flags, surface, runs.repository)),
+    ...(await conflictResolutionOptions(flags, surface, runs.repository)),
   };
   const schema = 'skein.pull-request.v1';
   if (tasks.length === 0 && !flags.on('each')) {

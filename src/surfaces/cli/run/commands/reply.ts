@@ -2,18 +2,18 @@
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { taskOf } from '../../../shared/summary.ts';
+import { taskDocument } from '../../../shared/summary.ts';
 import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { settingsOf } from '../../config/config.ts';
+import { resolveSettings } from '../../config/config.ts';
 import { chosenTask } from '../chosen-task.ts';
-import { superviseRun, watchOn } from '../supervise.ts';
+import { superviseRun, createRunDisplay } from '../supervise.ts';
 
 export async function replyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const { runs, run, task: id } = await chosenTask('reply', flags, surface);
   const day = unwrap(await skeinFile(runs.repository)).limits?.['cost-day'];
   const { costDayMax, failOnOpen } = unwrap(
-    settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),
+    resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }),
   );
   const [by = '', key] = [surface.env['SKEIN_ON_BEHALF_OF'], flags.text('id')];
   const options = { by, edits: !flags.on('no-edits'), costDayMax: costDayMax.value, ...(key === null ? {} : { id: key }) };
@@ -21,12 +21,12 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   if (resumed !== null) {
     const json = wantsJson(surface, flags.on('json'));
     const notes = edited ? [`your edits were handed in for task ${task.spec.id}`] : [];
-    return superviseRun(resumed, watchOn(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes });
+    return superviseRun(resumed, createRunDisplay(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes });
   }
   const isWorking = unwrap(await runs.read(run)).view.run.phase !== 'draining';
   const next = isWorking ? `skein logs ${run} ${shellWord(task.spec.id)} --follow` : `skein resume ${run}`;
   return {
-    document: { schema: 'skein.reply.v1', run, task: taskOf(run, task), edited, next },
+    document: { schema: 'skein.reply.v1', run, task: taskDocument(run, task), edited, next },
     text: (style) => [
       clean(`task ${task.spec.id} has your ${edited ? 'edits' : 'reply'}${isWorking ? '' : ', but the run is stopping'}`),
       `${style.paint('dim', 'next:')}  ${clean(next)}`,

@@ -4,14 +4,14 @@
  */
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { ProblemError, unwrap } from '../../../../platform/problem.ts';
-import { limitsOfNobody } from '../../../../features/run/config/limits.ts';
-import { settingsOf } from '../../config/config.ts';
+import { checkLimitTargets } from '../../../../features/run/config/limits.ts';
+import { resolveSettings } from '../../config/config.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
-import { keyOf } from '../../halt/halting.ts';
-import { raisedText, refusalToLoosen } from '../../confirmation.ts';
-import { endOf, haltWords } from '../../../shared/summary.ts';
+import { operatorKeyPath } from '../../halt/halting.ts';
+import { formatRaisedLimit, confirmRelaxation } from '../../confirmation.ts';
+import { liftCommand, formatHalt } from '../../../shared/summary.ts';
 import { resumeHalt } from '../../halt/lifting.ts';
-import { superviseRun, watchOn } from '../supervise.ts';
+import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { openState } from '../../../shared/home.ts';
 import { type ExitCode, type Reply, skeinFile, type Surface, wantsJson } from '../../../shared/surface.ts';
 
@@ -20,27 +20,27 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
   const json = wantsJson(surface, flags.on('json'));
   const fleet = unwrap(await openState(flags, surface, { isForRun: flags.words.length === 0 }));
   if (flags.text('reason') !== null) {
-    const wrong = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
-    throw new ProblemError(wrong.problem);
+    const misplaced = usage('--reason applies to lifting a halt, not to resuming a run', 'skein resume halt/N --reason TEXT');
+    throw new ProblemError(misplaced.problem);
   }
   // The limits in skein.yaml applied to the first session, so only flags and variables change them now. The daily budget is read
   // again, because it covers all runs.
   const file = unwrap(await skeinFile(fleet.repository));
   const day = file.limits?.['cost-day'];
-  const settings = unwrap(settingsOf(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }));
+  const settings = unwrap(resolveSettings(flags, surface.env, day === undefined ? {} : { limits: { 'cost-day': day } }));
   const run = await chosenRun(fleet, flags.words[0]);
   if (!run.ok) {
     // Without a run, the user probably means a halt.
     const halts = await fleet.halts();
     const rows = halts.ok ? halts.value : [];
-    const next = rows.map(endOf).find((command) => command !== '') ?? run.problem.next;
-    throw new ProblemError({ ...run.problem, details: rows.map(haltWords), next });
+    const next = rows.map(liftCommand).find((command) => command !== '') ?? run.problem.next;
+    throw new ProblemError({ ...run.problem, details: rows.map(formatHalt), next });
   }
   if (flags.all('limit').length > 0) {
     const read = await fleet.read(run.value);
     unwrap(
       read.ok
-        ? limitsOfNobody(
+        ? checkLimitTargets(
             flags,
             read.value.view.run.spec.agents.map(({ name }) => name),
           )
@@ -58,16 +58,16 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
   };
   const raised = await fleet.raised(run.value, changed);
   if (raised.ok && raised.value.length > 0) {
-    const loosens = [`this raises limits of run ${run.value}:`, ...raised.value.map((each) => `  ${raisedText(each)}`)];
-    const refused = await refusalToLoosen(flags, surface, loosens);
+    const changes = [`this raises limits of run ${run.value}:`, ...raised.value.map((each) => `  ${formatRaisedLimit(each)}`)];
+    const refused = await confirmRelaxation(flags, surface, changes);
     if (refused !== null) throw new ProblemError(refused);
   }
   const live = unwrap(
     await fleet.resume(run.value, changed, {
       listen: flags.number('listen'),
-      key: keyOf(flags, surface),
+      key: operatorKeyPath(flags, surface),
       machines: flags.all('on'),
     }),
   );
-  return superviseRun(live, watchOn(surface), surface, { fleet, json, failOnOpen, agentsFound: [], notes: [] });
+  return superviseRun(live, createRunDisplay(surface), surface, { fleet, json, failOnOpen, agentsFound: [], notes: [] });
 }

@@ -4,7 +4,7 @@
  */
 import type { Parsed } from '../../../shared/flags.ts';
 import { readReview, reviewDocument } from '../../../shared/review.ts';
-import { homeWords, messageLines, reviewTarget } from '../../approvals/listing.ts';
+import { locationArguments, messageLines, reviewTarget } from '../../approvals/listing.ts';
 import { spellOut } from '../../../../core/structures/invisible-text.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { operate } from '../../deployment.ts';
@@ -14,7 +14,7 @@ import { plural, type Style, table } from '../../../shared/terminal.ts';
 
 export async function reviewCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const review = await operate(flags, surface, reviewTarget(flags), (deployment) =>
-    readReview(deployment, flags.words, homeWords(flags)),
+    readReview(deployment, flags.words, locationArguments(flags)),
   );
   const { run, tasks, held, named, messages } = review;
   const text: Reply['text'] = (style) => {

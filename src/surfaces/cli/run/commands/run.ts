@@ -3,21 +3,21 @@ import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { prepareFrom } from '../request.ts';
-import { failAlone, failRehearsed } from '../rehearsal.ts';
-import { superviseRun, watchOn } from '../supervise.ts';
+import { prepareRunFromFlags } from '../request.ts';
+import { failUnprepared, failWithEstimate } from '../rehearsal.ts';
+import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { plural } from '../../../shared/terminal.ts';
 
 export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
-  const ready = await prepareFrom(flags, surface);
-  if (!ready.ok) return failAlone(flags, ready.problem, surface, json);
+  const ready = await prepareRunFromFlags(flags, surface);
+  if (!ready.ok) return failUnprepared(flags, ready.problem, surface, json);
   const { fleet, prepared, settings } = ready.value;
-  const nobody = noAgent(prepared, flags);
-  if (nobody !== null) return failRehearsed(ready.value, nobody, surface, json);
+  const missingAgent = missingAgentProblem(prepared, flags);
+  if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
-  const watch = watchOn(surface);
+  const watch = createRunDisplay(surface);
   watch.plan(prepared);
   const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen') }));
   const { agentsFound, notes } = prepared;
@@ -28,7 +28,7 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
  * Returns a problem if there are tasks but no general-purpose agent. Agents found on PATH are suggested and never started,
  * because they cost money.
  */
-function noAgent(prepared: Prepared, flags: Parsed): Problem | null {
+function missingAgentProblem(prepared: Prepared, flags: Parsed): Problem | null {
   const { tasks, agents } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
   const found = prepared.agentsFound.map((agent) => `${flags.commandLine('--agent', agent.name)}    # runs: ${agent.command}`);

@@ -7,7 +7,7 @@ import { runsDocument } from '../../../shared/documents.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { readRun } from '../../../shared/reading.ts';
-import { openTasks, report } from '../report.ts';
+import { openTasks, runReportLines } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
@@ -21,8 +21,8 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
   const json = wantsJson(surface, flags.on('json'));
   const action = flags.words[0] ?? 'list';
   if (!ACTIONS.includes(action)) {
-    const wrong = usage(`skein runs has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein runs [${ACTIONS.join('|')}]`);
-    throw new ProblemError(wrong.problem);
+    const unknownAction = usage(`skein runs has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein runs [${ACTIONS.join('|')}]`);
+    throw new ProblemError(unknownAction.problem);
   }
   const fleet = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'list') return list(fleet, json, surface);
@@ -36,7 +36,7 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
     return { document, text: () => [`run ${run} removed, ${bytes(dropped.freedBytes)} freed`] };
   }
   const { summary } = unwrap(await readRun(fleet, run, surface));
-  if (action === 'show') emit(surface, json, summary, (style) => report(summary, style));
+  if (action === 'show') emit(surface, json, summary, (style) => runReportLines(summary, style));
   else {
     const tasks = summary.tasks.filter((task) => !['landed', 'blocked'].includes(task.state));
     emit(surface, json, { schema: 'skein.open-tasks.v1', run, report: summary.report, tasks }, (style) =>
@@ -76,11 +76,11 @@ async function prune(fleet: Fleet, flags: Parsed, json: boolean, surface: Surfac
   const [keep, days] = [flags.number('keep') ?? KEEP_RUNS, flags.number('days') ?? KEEP_DAYS];
   const dryRun = flags.on('dry-run');
   const removed = await fleet.prune({ keep, days, dryRun });
-  const word = dryRun ? 'would be removed' : 'removed';
+  const outcome = dryRun ? 'would be removed' : 'removed';
   const text =
     removed.length === 0
       ? `nothing to prune: the newest ${plural(keep, 'run')} and runs younger than ${plural(days, 'day')} are kept`
-      : `${plural(removed.length, 'run')} ${word}: ${removed.join(', ')}`;
+      : `${plural(removed.length, 'run')} ${outcome}: ${removed.join(', ')}`;
   emit(surface, json, { schema: 'skein.removed.v1', removed, dryRun }, () => [text]);
   return 0;
 }

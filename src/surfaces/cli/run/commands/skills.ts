@@ -19,17 +19,17 @@ import { clean, plural, type Style, wrap } from '../../../shared/terminal.ts';
 const ACTIONS = ['list', 'show', 'accept', 'reject'];
 
 export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const wrong = (what: string, next: string): Error => failure('usage', what, next);
+  const usageError = (what: string, next: string): Error => failure('usage', what, next);
   const [action = 'list', name = ''] = flags.words;
   const directory = flags.text('dir');
   if (!ACTIONS.includes(action))
-    throw wrong(`skein skills has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein skills [${ACTIONS.join('|')}]`);
-  if (action === 'list' && name !== '') throw wrong('skein skills list takes no name', 'skein skills show NAME');
-  if (action !== 'list' && name === '') throw wrong(`skein skills ${action} needs the name of a skill`, 'skein skills');
+    throw usageError(`skein skills has no subcommand "${action}"${hint(action, ACTIONS)}`, `skein skills [${ACTIONS.join('|')}]`);
+  if (action === 'list' && name !== '') throw usageError('skein skills list takes no name', 'skein skills show NAME');
+  if (action !== 'list' && name === '') throw usageError(`skein skills ${action} needs the name of a skill`, 'skein skills');
   if (directory !== null && (action !== 'accept' || directory === ''))
-    throw wrong('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
-  const here = unwrap(await surface.openFleet(surface.cwd));
-  const site = skillSite(here.repository);
+    throw usageError('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const site = skillSite(runs.repository);
   const { skills, unreadable } = unwrap(await listSkills(site));
   if (action === 'list') {
     return {
@@ -41,7 +41,7 @@ export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Re
   const skill = matches.find((each) => each.name === name) ?? (matches.length === 1 ? matches[0] : undefined);
   if (skill === undefined) {
     const what = matches.length === 0 ? `there is no skill "${name}"` : `"${name}" is the start of ${matches.length} skill names`;
-    throw wrong(what, 'skein skills');
+    throw usageError(what, 'skein skills');
   }
   if (action === 'show') {
     const text = unwrap(await readSkill(skill));

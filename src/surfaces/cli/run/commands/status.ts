@@ -3,7 +3,7 @@
  * dispatches to the status of a mesh or a cluster, and changes nothing.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import { namesMesh, targetWord } from '../../../../operations/mesh-targets.ts';
+import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import { runStatusDocument, statusDocument } from '../../../shared/status-document.ts';
@@ -11,10 +11,10 @@ import { operate } from '../../deployment.ts';
 import { type Activity, activityText } from '../../../shared/agent-activity.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { headLine } from '../progress.ts';
-import { nextPart, title } from '../report.ts';
-import { readRun, type Read } from '../../../shared/reading.ts';
-import { costText, goesOn, outcomeText, stateText } from '../../../shared/summary-text.ts';
-import { costOf, endOf, haltWords, iso } from '../../../shared/summary.ts';
+import { nextPart, sectionTitle } from '../report.ts';
+import { readRun, type RunStatus } from '../../../shared/reading.ts';
+import { costText, continueCommands, outcomeText, stateText } from '../../../shared/summary-text.ts';
+import { attemptCost, liftCommand, formatHalt, iso } from '../../../shared/summary.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 import {
   bytes,
@@ -55,7 +55,7 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
   const [word] = flags.words;
   if (namesMesh(word)) {
     const { askMesh } = await import('../../mesh/client.ts');
-    return askMesh({ verb: 'status', target: targetWord(word) ?? 'mesh' }, flags, surface);
+    return askMesh({ verb: 'status', target: normalizeMeshTarget(word) ?? 'mesh' }, flags, surface);
   }
   const status = await operate(flags, surface, hostTarget(word ?? null), (deployment) => deployment.status(word ?? null));
   if (status.kind === 'postgres') {
@@ -63,42 +63,42 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
     return { document: await statusDocument(status, surface), text: (style) => clusterText(status, style) };
   }
   const { runs, run, hosts } = status;
-  const ofHosts = hosts && (await import('../../home/status.ts')).hostsText.bind(null, hosts);
-  if (run === null) return { document: await statusDocument(status, surface), text: ofHosts! };
+  const renderHosts = hosts && (await import('../../home/status.ts')).hostsText.bind(null, hosts);
+  if (run === null) return { document: await statusDocument(status, surface), text: renderHosts! };
   const read = unwrap(await readRun(runs, run, surface));
   const document = runStatusDocument(status, read);
   // Also show the halts that do not apply to this run, for example because it has ended. They may still block the next one.
-  const next = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
+  const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
   const text: Reply['text'] = (style) => [
-    ...next.flatMap((halt) => [
-      style.paint('alarm', clean(haltWords(halt))),
-      ...(endOf(halt) === '' ? [] : [`  to lift it: ${endOf(halt)}`]),
+    ...otherHalts.flatMap((halt) => [
+      style.paint('alarm', clean(formatHalt(halt))),
+      ...(liftCommand(halt) === '' ? [] : [`  to lift it: ${liftCommand(halt)}`]),
     ]),
     ...statusText(read, surface.now(), style, document.agents),
-    ...(ofHosts === null ? [] : ['', ...ofHosts(style)]),
+    ...(renderHosts === null ? [] : ['', ...renderHosts(style)]),
   ];
   return { document, text };
 }
 
 /** The cost of an attempt. A running attempt with a budget shows the amount that is reserved for it. */
-function leaseCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
-  const cost = costOf(task, attempt);
+function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
+  const cost = attemptCost(task, attempt);
   if (cost !== null) return costAmount(cost, attempt);
   const { outcome, budget = null } = attempt;
   return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
 }
 
-export function statusText({ reading, summary }: Read, now: number, style: Style, agents: readonly Activity[] = []): string[] {
+export function statusText({ reading, summary }: RunStatus, now: number, style: Style, agents: readonly Activity[] = []): string[] {
   const { view } = reading;
   const at = reading.state === 'live' ? now : reading.asOf;
   const lines = [headLine(view, at, style, summary.phase)];
   if (reading.state === 'stored') {
-    const over = summary.phase === 'finished' || summary.phase === 'stopped';
-    const text = over ? `ended; as of ${iso(at)}` : `interrupted: its process died; as of ${iso(at)}`;
-    lines.push(over ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
+    const hasEnded = summary.phase === 'finished' || summary.phase === 'stopped';
+    const text = hasEnded ? `ended; as of ${iso(at)}` : `interrupted: its process died; as of ${iso(at)}`;
+    lines.push(hasEnded ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
   }
-  for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(haltWords(halt))}`));
-  if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(goesOn(summary), style));
+  for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(formatHalt(halt))}`));
+  if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(continueCommands(summary), style));
   const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task): Cell[] => [
     {
       text: symbol(style, MARKS[task.state]),
@@ -109,7 +109,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
     { text: clean(task.detail), tone: 'dim' },
   ]);
-  lines.push('', title(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
+  lines.push('', sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`), ...table(style, tasks, [4, 2, 1]));
   if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
   const { run } = view.run.spec;
   if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
@@ -119,9 +119,9 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     .slice(0, AGENTS_SHOWN)
     .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
   if (agents.length > 0)
-    lines.push('', title(style, 'agents', `skein logs ${run} has the full transcripts`), ...table(style, activities, [1, 0]));
+    lines.push('', sectionTitle(style, 'agents', `skein logs ${run} has the full transcripts`), ...table(style, activities, [1, 0]));
   if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
-  lines.push('', title(style, 'processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
+  lines.push('', sectionTitle(style, 'processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
   const rows = reading.processes.map((process): Cell[] => [
     { text: clean(process.task) },
     { text: `pid ${process.pid}`, tone: 'dim' },
@@ -132,10 +132,10 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
   lines.push(...table(style, rows, [2]));
   const firing = (view.run.alerts ?? []).filter(({ state }) => state === 'firing');
   if (firing.length > 0)
-    lines.push('', title(style, reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
+    lines.push('', sectionTitle(style, reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
   for (const { rule, detail, runbook } of firing)
     lines.push(style.paint('alarm', `  ${rule}: ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
-  const leases = view.tasks.flatMap((task) =>
+  const attemptRows = view.tasks.flatMap((task) =>
     task.attempts.map((attempt): Cell[] => [
       { text: `${clean(task.spec.id)}#${attempt.fence}` },
       { text: clean(attempt.agent), tone: 'dim' },
@@ -144,12 +144,12 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
         text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : outcomeText(attempt.outcome),
         tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',
       },
-      { text: leaseCost(task, attempt) },
+      { text: formatAttemptCost(task, attempt) },
       { text: formatDuration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
       ...(attempt.route === undefined ? [] : [{ text: attempt.route.rule, tone: 'dim' as const }]),
     ]),
   );
-  lines.push('', title(style, 'cost', costText(summary.cost)), ...table(style, leases, [0]));
+  lines.push('', sectionTitle(style, 'cost', costText(summary.cost)), ...table(style, attemptRows, [0]));
   const used = summary.used.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [
     { text: clean(agent) },
     { text: plural(attempts, 'attempt'), tone: 'dim' },
@@ -157,7 +157,7 @@ export function statusText({ reading, summary }: Read, now: number, style: Style
     { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
     { text: cachedTokens === undefined ? '' : `${cachedTokens} of them cached`, tone: 'dim' },
   ]);
-  if (used.length > 0) lines.push('', title(style, 'by agent', ''), ...table(style, used, [0]));
-  lines.push('', title(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));
+  if (used.length > 0) lines.push('', sectionTitle(style, 'by agent', ''), ...table(style, used, [0]));
+  lines.push('', sectionTitle(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`));
   return lines;
 }

@@ -1,31 +1,31 @@
 /** `skein task`: adds a task or a file of tasks to a live run, or cancels a task. */
 import { chosenRun } from '../../../../operations/run-names.ts';
-import { readingsOf } from '../../config/config.ts';
+import { parseReadAs } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { taskOf } from '../../../shared/summary.ts';
+import { taskDocument } from '../../../shared/summary.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean, plural } from '../../../shared/terminal.ts';
 
 export async function taskCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const misuse = misuseOf(flags);
+  const misuse = findUsageError(flags);
   if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
-  const here = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(here, flags.text('run') ?? undefined));
+  const runs = unwrap(await surface.openFleet(surface.cwd));
+  const run = unwrap(await chosenRun(runs, flags.text('run') ?? undefined));
   const [action, word = ''] = flags.words;
   const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
   if (file !== null) {
-    const readAs = unwrap(readingsOf(flags));
+    const readAs = unwrap(parseReadAs(flags));
     const { tasks, skipped, notes } = unwrap(
-      await here.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), {
+      await runs.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), {
         wait,
         readAs,
       }),
     );
     return {
-      document: { schema: 'skein.tasks-added.v1', run, tasks: tasks.map((task) => taskOf(run, task)), skipped, notes },
+      document: { schema: 'skein.tasks-added.v1', run, tasks: tasks.map((task) => taskDocument(run, task)), skipped, notes },
       text: () => [
         `added ${plural(tasks.length - skipped.length, 'task')} to run ${run}${skipped.length === 0 ? '' : `; it already had ${skipped.length}`}`,
         ...notes.map((note) => `note: ${clean(note)}`),
@@ -36,10 +36,10 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   const lists = { needs: flags.all('needs'), files: flags.all('files'), capabilities: flags.all('capability') };
   const done = unwrap(
     await (action === 'cancel'
-      ? here.cancelTask(run, word)
-      : here.addTask(run, { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) }, { wait })),
+      ? runs.cancelTask(run, word)
+      : runs.addTask(run, { title: word, text: flags.text('text') ?? '', ...lists, ...(id === null ? {} : { id }) }, { wait })),
   );
-  const task = taskOf(run, done);
+  const task = taskDocument(run, done);
   return {
     document: { schema: 'skein.task.v1', run, action, task },
     text: () =>
@@ -49,7 +49,7 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   };
 }
 
-function misuseOf(flags: Parsed): string | null {
+function findUsageError(flags: Parsed): string | null {
   const [action, word] = flags.words;
   const hasFile = flags.text('from') !== null;
   if ((action !== 'add' && action !== 'cancel') || (word === undefined && !hasFile))

@@ -6,10 +6,10 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { type ExitCode, fail, type Surface } from '../../../shared/surface.ts';
 
 export async function workerCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  const here = await surface.openFleet(surface.cwd);
-  if (!here.ok) return fail(surface, false, here.problem);
+  const runs = await surface.openFleet(surface.cwd);
+  if (!runs.ok) return fail(surface, false, runs.problem);
   const { workFor } = await import('../../../../features/run/index.ts');
-  const ends = { readable: process.stdin, writable: process.stdout };
-  await workFor(here.value.repository, ends, { version: surface.versions.skein, passEnv: flags.all('pass-env') });
+  const streams = { readable: process.stdin, writable: process.stdout };
+  await workFor(runs.value.repository, streams, { version: surface.versions.skein, passEnv: flags.all('pass-env') });
   return 0;
 }

@@ -1,8 +1,8 @@
 /** Buttons that change something: the role they need, a confirmation, and their pending and failed states. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Problem, problemOf } from '../api.ts';
+import { type Problem, toProblem } from '../api.ts';
 import type { Content, View } from '../figures.ts';
-import { type Role, useRefusal } from '../session.ts';
+import { type Role, useMissingRoleReason } from '../session.ts';
 import { refreshAll } from '../sources.ts';
 import { Dialog, overlay, toast } from './dialog.tsx';
 import { Failure } from './states.tsx';
@@ -33,7 +33,7 @@ export interface ActionProps<T> {
  */
 export function Action<T>(props: ActionProps<T>): View {
   const { label, role, confirm, kind = '', disabled } = props;
-  const reason = useRefusal(role) || disabled || '';
+  const reason = useMissingRoleReason(role) || disabled || '';
   const { isPending, problem, start } = useAction();
   const press = (): void => {
     if (reason !== '') toast(reason, 'idle');
@@ -73,7 +73,7 @@ export function useAction(): ActionState {
     if (now.isPending) return;
     now.isPending = true;
     setState({ isPending: true, problem: null });
-    const problem = await work().then(() => null, problemOf);
+    const problem = await work().then(() => null, toProblem);
     now.isPending = false;
     if (now.isShown) setState({ isPending: false, problem });
     else if (problem !== null) toast(problem.detail, 'bad');

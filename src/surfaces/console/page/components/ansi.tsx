@@ -3,7 +3,7 @@
  * hide text.
  */
 import Anser from 'anser';
-import { type View, visible } from '../figures.ts';
+import { type View, escapeInvisible } from '../figures.ts';
 import './code-colors.css';
 
 const HUES = ['', 'red', 'green', 'yellow', 'blue', 'magenta', 'cyan', ''];
@@ -15,10 +15,10 @@ const OTHER_ESCAPE = /\u001b(?!\[[\d;]*m)/g;
 
 export function Ansi({ text }: { readonly text: string }): View {
   // Text that a progress bar would overwrite with a carriage return is kept, on a line of its own.
-  const colored = text.replaceAll(CURSOR_SEQUENCE, '').replaceAll(OTHER_ESCAPE, visible).replaceAll(/\r\n?/g, '\n');
+  const colored = text.replaceAll(CURSOR_SEQUENCE, '').replaceAll(OTHER_ESCAPE, escapeInvisible).replaceAll(/\r\n?/g, '\n');
   const draw = ({ content, fg, bg, decorations }: Anser.AnserJsonEntry): View => {
     const styles = [nearestHue(fg) || nearestHue(bg), ...decorations].filter(Boolean);
-    return <span class={styles.map((name) => `ansi-${name}`).join(' ') || undefined}>{visible(content)}</span>;
+    return <span class={styles.map((name) => `ansi-${name}`).join(' ') || undefined}>{escapeInvisible(content)}</span>;
   };
   return <>{Anser.ansiToJson(colored, { remove_empty: true }).map(draw)}</>;
 }

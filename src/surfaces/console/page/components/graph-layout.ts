@@ -33,7 +33,7 @@ export interface GraphLayout extends Size {
 }
 
 export function layOut(edges: readonly Link[], node: Size, isDense: boolean): GraphLayout {
-  const cells = cellsOf(edges);
+  const cells = assignGridCells(edges);
   const spans = edges.reduce((sum, { from, to }) => sum + Math.abs(cells.get(to)!.x - cells.get(from)!.x), 0);
   return isDense || spans === 0 || spans > DAGRE_SPANS_MAX ? inGrid(edges, cells, node, isDense) : withDagre(edges, node);
 }
@@ -43,15 +43,15 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
   graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 8, ranksep: 64, marginx: MARGIN, marginy: MARGIN });
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
   // Dagre keeps nodes in plain objects, where an id such as `constructor` would collide, so use generated names.
-  const nameOf = (id: string): string => `n${ids.indexOf(id)}`;
-  const widthOf = ({ label = '' }: Link): number => label.length * LABEL_CHAR_PX;
+  const dagreName = (id: string): string => `n${ids.indexOf(id)}`;
+  const labelWidth = ({ label = '' }: Link): number => label.length * LABEL_CHAR_PX;
   const looped = new Set(edges.flatMap(({ from, to }) => (from === to ? [from] : [])));
-  for (const id of ids) graph.setNode(nameOf(id), { ...node, height: node.height + (looped.has(id) ? 2 * LOOP_PX : 0) });
+  for (const id of ids) graph.setNode(dagreName(id), { ...node, height: node.height + (looped.has(id) ? 2 * LOOP_PX : 0) });
   for (const [i, edge] of edges.entries())
     if (edge.from !== edge.to)
-      graph.setEdge(nameOf(edge.from), nameOf(edge.to), { width: widthOf(edge), height: 12, labelpos: 'c' }, `e${i}`);
+      graph.setEdge(dagreName(edge.from), dagreName(edge.to), { width: labelWidth(edge), height: 12, labelpos: 'c' }, `e${i}`);
   layout(graph);
-  const centres = new Map(ids.map((id) => [id, graph.node(nameOf(id)) as Point]));
+  const centres = new Map(ids.map((id) => [id, graph.node(dagreName(id)) as Point]));
   // The width of each column of nodes or labels, by the x coordinate of its centre.
   const columns = new Map(Array.from(centres.values(), ({ x }) => [x, node.width]));
   for (const { x, width } of graph.edges().map((one) => graph.edge(one) as Point & Size))
@@ -59,10 +59,10 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
   const routes = edges.map((edge, i): Route => {
     const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
     if (from === to) return loop(from, node);
-    const { points, ...label } = graph.edge(nameOf(edge.from), nameOf(edge.to), `e${i}`) as Point & { points: Point[] };
-    const way = Math.sign(to.x - from.x);
+    const { points, ...label } = graph.edge(dagreName(edge.from), dagreName(edge.to), `e${i}`) as Point & { points: Point[] };
+    const direction = Math.sign(to.x - from.x);
     const between = points.slice(1, -1).flatMap(({ x, y }) => {
-      const reach = way * (columns.get(x) ?? 0);
+      const reach = direction * (columns.get(x) ?? 0);
       return reach === 0
         ? []
         : [
@@ -88,11 +88,11 @@ function withDagre(edges: readonly Link[], node: Size): GraphLayout {
 /** The plain grid layout. An edge that spans several columns runs in the gap between two rows. */
 function inGrid(edges: readonly Link[], cells: ReadonlyMap<string, Point>, node: Size, isDense: boolean): GraphLayout {
   const gap = isDense ? { x: 26, y: 4 } : { x: 56, y: 16 };
-  const centreOf = ({ x, y }: Point): Point => ({
+  const cellCentre = ({ x, y }: Point): Point => ({
     x: MARGIN + node.width / 2 + x * (node.width + gap.x),
     y: MARGIN + node.height / 2 + y * (node.height + gap.y),
   });
-  const centres = new Map(Array.from(cells, ([id, cell]) => [id, centreOf(cell)]));
+  const centres = new Map(Array.from(cells, ([id, cell]) => [id, cellCentre(cell)]));
   const routes = edges.map((edge): Route => {
     const [from, to] = [centres.get(edge.from)!, centres.get(edge.to)!];
     if (from === to) return loop(from, node);
@@ -148,7 +148,7 @@ function loop({ x, y }: Point, { width, height }: Size): Route {
 }
 
 /** The column and row of each node that has an edge. */
-function cellsOf(edges: readonly Link[]): Map<string, Point> {
+function assignGridCells(edges: readonly Link[]): Map<string, Point> {
   const ids = [...new Set(edges.flatMap(({ from, to }) => [from, to]))];
   const index = new Map(ids.map((id, i) => [id, i]));
   let pairs = edges.map(({ from, to }) => [index.get(from)!, index.get(to)!] as const).filter(([from, to]) => from !== to);

@@ -1,6 +1,6 @@
 /** A directed graph in columns, from left to right. Edges that close a cycle are dashed. */
 import { useMemo } from 'preact/hooks';
-import { type Content, type Tone, type View, whole } from '../figures.ts';
+import { type Content, type Tone, type View, formatInteger } from '../figures.ts';
 import { layOut, type Point } from './graph-layout.ts';
 import './graph.css';
 
@@ -94,7 +94,7 @@ export function Graph({ label, nodes, edges: given, current, width: namedWidth =
       <div class="graph-loose">{nodes.filter(({ id }) => !centres.has(id)).map(box)}</div>
       {drawn.length < edges.length && (
         <p class="dim">
-          {whole(drawn.length)} of {whole(edges.length)} edges are drawn.
+          {formatInteger(drawn.length)} of {formatInteger(edges.length)} edges are drawn.
         </p>
       )}
     </div>

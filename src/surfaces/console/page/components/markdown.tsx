@@ -4,7 +4,7 @@
  */
 import { type Node, Parser } from 'commonmark';
 import { useMemo } from 'preact/hooks';
-import { type Content, type View, visible } from '../figures.ts';
+import { type Content, type View, escapeInvisible } from '../figures.ts';
 import { Ansi } from './ansi.tsx';
 import { useHighlighter } from './highlight.ts';
 import './markdown.css';
@@ -61,7 +61,7 @@ function draw(node: Node, source: readonly string[]): Content {
     const lines = source.slice(node.sourcepos[0][0] - 1, node.sourcepos[1][0]);
     if (TABLE_RULE.test(lines[1]?.trim() ?? '')) return drawTable(lines);
   }
-  const [children, text] = [drawChildren(node, source), visible(node.literal ?? '')];
+  const [children, text] = [drawChildren(node, source), escapeInvisible(node.literal ?? '')];
   if (type === 'softbreak' || type === 'linebreak') return <br />;
   if (type === 'thematic_break') return <hr />;
   if (type === 'code') return <code>{text}</code>;
@@ -96,7 +96,7 @@ function drawTable([head, , ...rows]: readonly string[]): View {
       .split(/(?<!\\)\|/)
       .map((cell) => {
         const block = parse(cell.trim().replaceAll('\\|', '|'))?.firstChild;
-        return block?.type === 'paragraph' ? drawChildren(block, []) : visible(cell);
+        return block?.type === 'paragraph' ? drawChildren(block, []) : escapeInvisible(cell);
       });
   return (
     <table>

@@ -1,6 +1,6 @@
 /** Tables and paging. `j`, `k` and the arrow keys move between rows, and Enter opens one. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Content, type View, whole } from '../figures.ts';
+import { type Content, type View, formatInteger } from '../figures.ts';
 import type { Paged } from '../resources.ts';
 import { navigate } from '../router.ts';
 import { Load } from './states.tsx';
@@ -49,7 +49,7 @@ export function Table<T>(props: TableProps<T>): View {
     <>
       {grid(props, rows.slice(from, to))}
       <Pager of={{ ...pages, knowsPrevious: true }}>
-        {whole(from + 1)}–{whole(to)} of {whole(rows.length)}
+        {formatInteger(from + 1)}–{formatInteger(to)} of {formatInteger(rows.length)}
       </Pager>
     </>
   );

@@ -15,22 +15,22 @@ export interface TimeChartProps<T> {
   readonly timeOf: (point: T) => string;
 }
 
-export function TimeChart<T>({ title, href, shape, points, total, series, format, timeOf }: TimeChartProps<T>): View {
+export function TimeChart<T>({ title, href, shape, points, total, series, format, timeOf: formatTime }: TimeChartProps<T>): View {
   const [chosen, setChosen] = useState<number | null>(null);
   const last = points.length - 1;
   const choose = (index: number): void => setChosen(Math.max(0, Math.min(last, index)));
   const point = points[chosen ?? -1];
   const most = Math.max(0, ...series.flatMap(({ value }) => points.map((one) => value(one) ?? 0)));
-  const heightOf = (value: number): number => Math.max(2, (100 * value) / (most || 1));
-  const pathOf = (values: readonly (number | null)[]): string =>
+  const scaledHeight = (value: number): number => Math.max(2, (100 * value) / (most || 1));
+  const svgPath = (values: readonly (number | null)[]): string =>
     values
       .map((value, i) => {
-        if (shape === 'bars') return value ? `M${i + 0.12} 100v${-heightOf(value)}h.76V100z` : '';
+        if (shape === 'bars') return value ? `M${i + 0.12} 100v${-scaledHeight(value)}h.76V100z` : '';
         if (value === null) return '';
-        return values[i - 1] == null ? `M${i + 0.2} ${100 - heightOf(value)}h.6` : `L${i + 0.5} ${100 - heightOf(value)}`;
+        return values[i - 1] == null ? `M${i + 0.2} ${100 - scaledHeight(value)}h.6` : `L${i + 0.5} ${100 - scaledHeight(value)}`;
       })
       .join('');
-  const textOf = (value: number | null): string => (value === null ? '–' : format(value));
+  const formatValue = (value: number | null): string => (value === null ? '–' : format(value));
   const onPointerMove = ({ clientX, currentTarget }: PointerEvent): void => {
     const { left, width } = (currentTarget as Element).getBoundingClientRect();
     choose(Math.floor((points.length * (clientX - left)) / width));
@@ -38,19 +38,19 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
   const onKeyDown = ({ key }: KeyboardEvent): void => {
     if (key === 'ArrowLeft' || key === 'ArrowRight') choose((chosen ?? last) + (key === 'ArrowLeft' ? -1 : 1));
   };
-  const spoken = point ?? points[last]!;
+  const announced = point ?? points[last]!;
   return (
     <section class="panel time-chart" aria-label={title}>
       <div class="time-chart-row">
         <h2>
           <a href={href}>{title}</a>
         </h2>
-        {point === undefined ? most > 0 && `peak ${format(most)}` : timeOf(point)}
+        {point === undefined ? most > 0 && `peak ${format(most)}` : formatTime(point)}
       </div>
       <div class="row">
         {series.map(({ name, tone, value }) => (
           <span class={`time-chart-key tone-${tone}`}>
-            <b>{textOf(value(point ?? total))}</b> {name}
+            <b>{formatValue(value(point ?? total))}</b> {name}
           </span>
         ))}
       </div>
@@ -61,7 +61,7 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
         aria-valuemin={0}
         aria-valuemax={last}
         aria-valuenow={chosen ?? last}
-        aria-valuetext={`${timeOf(spoken)}: ${series.map(({ name, value }) => `${textOf(value(spoken))} ${name}`).join(', ')}`}
+        aria-valuetext={`${formatTime(announced)}: ${series.map(({ name, value }) => `${formatValue(value(announced))} ${name}`).join(', ')}`}
         onPointerMove={onPointerMove}
         onPointerLeave={() => setChosen(null)}
         onKeyDown={onKeyDown}
@@ -71,12 +71,12 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
           <path class="time-chart-grid" d={[0, 50, 100].map((y) => `M0 ${y}H${points.length}`).join('')} />
           {chosen !== null && <rect x={chosen} width="1" height="100" />}
           {series.map(({ tone, value }) => (
-            <path class={`time-chart-${shape} tone-${tone}`} d={pathOf(points.map(value))} />
+            <path class={`time-chart-${shape} tone-${tone}`} d={svgPath(points.map(value))} />
           ))}
         </svg>
       </div>
       <div class="time-chart-row">
-        <span>{timeOf(points[0]!)}</span>now
+        <span>{formatTime(points[0]!)}</span>now
       </div>
     </section>
   );

@@ -18,7 +18,7 @@ export interface TimeScale {
 }
 
 export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean })[]): TimeScale {
-  const lengthOf = (intervals: readonly Interval[]): number => intervals.reduce((sum, { from, to }) => sum + to - from, 0);
+  const totalLength = (intervals: readonly Interval[]): number => intervals.reduce((sum, { from, to }) => sum + to - from, 0);
   const end = bars.reduce((most, { to }) => Math.max(most, to), 0);
   const start = bars.reduce((least, { from }) => Math.min(least, from), end);
   const idle: Interval[] = [];
@@ -29,11 +29,11 @@ export function timeScale(bars: readonly (Interval & { readonly isWait?: boolean
     if (from > busyUntil) idle.push({ from: busyUntil, to: from });
     busyUntil = Math.max(busyUntil, to);
   }
-  const work = end - start - lengthOf(idle);
+  const work = end - start - totalLength(idle);
   const long = idle.filter(({ from, to }) => work > 0 && to - from > Math.max(GAP_MS_MIN, 2 * work));
   const gaps = long.length > GAPS_MAX ? [] : long;
   // Together the gaps take a quarter of the axis.
-  const rest = end - start - lengthOf(gaps);
+  const rest = end - start - totalLength(gaps);
   const [times, places] = [[start, ...gaps.flatMap(({ from, to }) => [from, to]), end], [0]];
   for (let i = 1; i < times.length; i++)
     places.push(places[i - 1]! + (i % 2 === 0 ? rest / 3 / gaps.length : times[i]! - times[i - 1]!));

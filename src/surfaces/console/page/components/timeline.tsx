@@ -4,7 +4,7 @@
  */
 import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../../../../core/kernel/duration.ts';
-import { type Tone, type View, whole } from '../figures.ts';
+import { type Tone, type View, formatInteger } from '../figures.ts';
 import { timeScale } from './time-scale.ts';
 import './timeline.css';
 
@@ -44,23 +44,23 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
     const timer = isOpen ? setInterval(() => document.hidden || redraw(Date.now()), 1000) : undefined;
     return () => clearInterval(timer);
   }, [isOpen]);
-  const endOf = ({ from, to }: Bar): number => Math.max(from, to ?? now);
+  const barEnd = ({ from, to }: Bar): number => Math.max(from, to ?? now);
   const { start, shareAt, timeAt, gaps } = timeScale(
-    lanes.flatMap(({ bars }) => bars.map((bar) => ({ ...bar, to: endOf(bar) }))),
+    lanes.flatMap(({ bars }) => bars.map((bar) => ({ ...bar, to: barEnd(bar) }))),
   );
   const placed = (from: number, to: number) => ({
     left: `${100 * shareAt(from)}%`,
     width: `${100 * (shareAt(to) - shareAt(from))}%`,
   });
   const draw = (bar: Bar): View => {
-    const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(endOf(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
+    const title = `${bar.label === undefined ? '' : `${bar.label}: `}${formatDuration(barEnd(bar) - bar.from)}, from +${formatDuration(bar.from - start)}`;
     const shape = bar.isAside === true ? 'aside' : bar.isWait !== true ? 'work' : bar.to === bar.from ? 'instant' : 'wait';
-    return <span class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`} title={title} style={placed(bar.from, endOf(bar))} />;
+    return <span class={`bar bar-${shape} tone-${bar.tone ?? 'ok'}`} title={title} style={placed(bar.from, barEnd(bar))} />;
   };
-  const keyOf = (lane: Lane): string => lane.href ?? lane.label;
+  const laneKey = (lane: Lane): string => lane.href ?? lane.label;
   const row = ([i, lane]: readonly [number, Lane]): View => {
     const { depth = 0, kind = '', bars } = lane;
-    const [key, name] = [keyOf(lane), `${kind} ${lane.label}`.trim()];
+    const [key, name] = [laneKey(lane), `${kind} ${lane.label}`.trim()];
     const timed = bars.filter(({ isAside, isWait, from, to }) => isAside !== true && !(isWait === true && from === to));
     const toggle = (): void => setFolded(folded.includes(key) ? folded.filter((one) => one !== key) : [...folded, key]);
     return (
@@ -79,14 +79,14 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
           ))}
           {bars.map(draw)}
         </div>
-        <span class="dim">{timed.length > 0 && formatDuration(Math.max(...timed.map(endOf)) - timed[0]!.from)}</span>
+        <span class="dim">{timed.length > 0 && formatDuration(Math.max(...timed.map(barEnd)) - timed[0]!.from)}</span>
       </div>
     );
   };
   let hiddenBelow = Infinity;
   const unfolded = [...lanes.entries()].filter(([, lane]) => {
     if ((lane.depth ?? 0) > hiddenBelow) return false;
-    hiddenBelow = folded.includes(keyOf(lane)) ? (lane.depth ?? 0) : Infinity;
+    hiddenBelow = folded.includes(laneKey(lane)) ? (lane.depth ?? 0) : Infinity;
     return true;
   });
   const shown = Math.max(wanted, unfolded.findIndex(([, { current }]) => current) + 1);
@@ -104,7 +104,7 @@ export function Timeline({ label, lanes }: { readonly label: string; readonly la
       {unfolded.slice(0, shown).map(row)}
       {unfolded.length > shown && (
         <button type="button" class="more" onClick={() => setShown(shown * 2)}>
-          Show more ({whole(unfolded.length - shown)} left)
+          Show more ({formatInteger(unfolded.length - shown)} left)
         </button>
       )}
     </div>

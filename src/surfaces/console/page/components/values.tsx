@@ -1,6 +1,6 @@
 /** Components that display values of any size from users and agents: JSON, plain text and times. */
 import { useState } from 'preact/hooks';
-import { plural, type View, visible, whole } from '../figures.ts';
+import { plural, type View, escapeInvisible, formatInteger } from '../figures.ts';
 import { Store, useStore } from '../store.ts';
 import { toast } from './dialog.tsx';
 import './values.css';
@@ -48,13 +48,13 @@ function Entry({ name, value, depth }: { readonly name?: string; readonly value:
   return (
     <details open={isOpen} onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
       <summary>
-        {name !== undefined && `${visible(name.slice(0, STRING_CHARS))}: `}
+        {name !== undefined && `${escapeInvisible(name.slice(0, STRING_CHARS))}: `}
         {size}
       </summary>
       {isOpen && keys.slice(0, shown).map(entry)}
       {isOpen && keys.length > shown && (
         <button type="button" class="more" onClick={() => setShown(shown * 2)}>
-          Show more ({whole(keys.length - shown)} left)
+          Show more ({formatInteger(keys.length - shown)} left)
         </button>
       )}
     </details>
@@ -78,10 +78,10 @@ export function Clipped({ text, chars }: { readonly text: string; readonly chars
   const more = (): void => setShown(Math.max(TEXT_CHARS, shown * 4));
   return (
     <>
-      {visible(text.slice(0, shown))}
+      {escapeInvisible(text.slice(0, shown))}
       {text.length > shown && (
         <button type="button" class="more" onClick={more}>
-          Show more ({whole(text.length - shown)} characters left)
+          Show more ({formatInteger(text.length - shown)} characters left)
         </button>
       )}
     </>
@@ -120,7 +120,7 @@ export function Time({ at }: { readonly at: number | string | null | undefined }
   const ago = Date.now() - date.getTime();
   if (Number.isNaN(ago)) return <span class="dim">–</span>;
   const [unit, ms] = UNITS.find(([, size]) => Math.abs(ago) >= size) ?? UNITS[3];
-  const amount = `${whole(Math.floor(Math.abs(ago) / ms))} ${unit}`;
+  const amount = `${formatInteger(Math.floor(Math.abs(ago) / ms))} ${unit}`;
   const text = Math.abs(ago) < 5000 ? 'just now' : ago > 0 ? `${amount} ago` : `in ${amount}`;
   return (
     <time datetime={date.toISOString()} title={date.toLocaleString(undefined, { dateStyle: 'medium', timeStyle: 'long' })}>

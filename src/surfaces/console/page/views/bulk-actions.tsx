@@ -1,5 +1,5 @@
 /** The buttons that retry or drop all dead letters, or cancel all messages, that match a filter. */
-import { Badge, endpoint, get, post, type Schema, type View, visible, whole } from '../ui.ts';
+import { Badge, endpoint, get, post, type Schema, type View, escapeInvisible, formatInteger } from '../ui.ts';
 import { BulkAction, type BulkPlan, type Tally } from './bulk-dialog.tsx';
 import { badge } from './fleets-parts.tsx';
 import type { LetterFilter, MessageFilter } from './search-filters.tsx';
@@ -10,14 +10,14 @@ const DONE = {
   dropped: 'dropped, which the ledger records.',
 } as const;
 
-interface SettleProps {
+interface RetryOrDropProps {
   readonly action: 'retry' | 'drop';
   readonly label: string;
   readonly filter: LetterFilter;
   readonly kind?: 'primary';
 }
 
-export function SettleLetters({ action, filter, ...button }: SettleProps): View {
+export function RetryOrDropDeadLetters({ action, filter, ...button }: RetryOrDropProps): View {
   const isRetry = action === 'retry';
   const run = async (letters: Schema<'DeadLetterAddress'>[]): Promise<Tally[]> => {
     const { settled, gone, failed } = await post(`/dead-letters/${action}`, {}, { letters });
@@ -37,11 +37,11 @@ export function SettleLetters({ action, filter, ...button }: SettleProps): View 
             <li>
               <span class="row">
                 <b>
-                  {whole(keys.length)} at {place} / {agent}
+                  {formatInteger(keys.length)} at {place} / {agent}
                 </b>
                 {isRetry && repeats && <Badge tone="bad">repeats finished steps</Badge>}
               </span>
-              {isRetry && visible(keys.length === 1 ? summary : summary.replace(/^It /, 'Each '))}
+              {isRetry && escapeInvisible(keys.length === 1 ? summary : summary.replace(/^It /, 'Each '))}
             </li>
           ))}
         </ul>
@@ -89,7 +89,7 @@ export function CancelMessages({
           {groups.map(({ agent, state, count }) => (
             <li class="row">
               <b>
-                {whole(count)} at {agent}
+                {formatInteger(count)} at {agent}
               </b>
               {badge(state)}
             </li>

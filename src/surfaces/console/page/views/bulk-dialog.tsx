@@ -2,7 +2,7 @@
  * The dialog of a bulk action. It shows a plan, acts in batches on exactly the targets in that plan, and reports their outcomes.
  */
 import { overlay } from '../components/dialog.tsx';
-import { Action, type Content, Dialog, Failure, Notice, plural, useAction, useRef, useState, type View, whole } from '../ui.ts';
+import { Action, type Content, Dialog, Failure, Notice, plural, useAction, useRef, useState, type View, formatInteger } from '../ui.ts';
 import { notices } from './fleets-parts.tsx';
 import './search.css';
 
@@ -65,7 +65,7 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
       at += some.length;
       setProgress((old) => ({ done: old.done + some.length, tallies: addUp([...old.tallies, ...more]) }));
     }
-    if (control.isClosed) throw new Error(`${verb} was interrupted after ${whole(at)} of ${plural(targets.length, noun)}.`);
+    if (control.isClosed) throw new Error(`${verb} was interrupted after ${formatInteger(at)} of ${plural(targets.length, noun)}.`);
   };
   const title = targets.length === 0 ? `No ${noun} matches` : `${verb} ${plural(targets.length, noun)}${done === 0 ? '?' : ''}`;
   return (
@@ -77,14 +77,14 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
           {left > 0 && <progress class="bulk-progress" aria-label="Progress" max={targets.length} value={done} />}
           {tallies.map(({ text, count, tone }) => (
             <Notice tone={tone}>
-              <b>{whole(count)}</b> {text}
+              <b>{formatInteger(count)}</b> {text}
             </Notice>
           ))}
         </div>
       )}
       {problem !== null && (
         <Failure problem={problem}>
-          The outcome for {whole(Math.min(left, PER_REQUEST))} of the remaining {whole(left)} is unknown. Continuing is safe.
+          The outcome for {formatInteger(Math.min(left, PER_REQUEST))} of the remaining {formatInteger(left)} is unknown. Continuing is safe.
         </Failure>
       )}
       <div class="row end">
@@ -99,7 +99,7 @@ function BulkDialog<T>({ plan }: { readonly plan: BulkPlan<T> }): View {
             onClick={() => void start(work)}
           >
             {verb} {done > 0 && 'the remaining '}
-            {whole(left)}
+            {formatInteger(left)}
           </button>
         )}
       </div>

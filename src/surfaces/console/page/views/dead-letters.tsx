@@ -16,10 +16,10 @@ import {
   Time,
   usePaged,
   type View,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
-import { SettleLetters } from './bulk-actions.tsx';
+import { RetryOrDropDeadLetters } from './bulk-actions.tsx';
 import { notices } from './fleets-parts.tsx';
 import { FilterBar, type LetterFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
@@ -38,10 +38,10 @@ export function DeadLetterView(): View {
       <PageHeader
         title="Dead letters"
         trail={[['Fleets', link('/fleets')]]}
-        status={total > 0 && <Badge tone="bad">{whole(total)}</Badge>}
+        status={total > 0 && <Badge tone="bad">{formatInteger(total)}</Badge>}
         lede="Messages that failed and wait for a decision, grouped by cause."
       >
-        {total > 0 && <SettleLetters action="retry" label="Retry matching…" filter={filter} />}
+        {total > 0 && <RetryOrDropDeadLetters action="retry" label="Retry matching…" filter={filter} />}
       </PageHeader>
       <FilterBar filter={filter} />
       {notices(letters.data?.unreadable)}
@@ -82,21 +82,21 @@ function Cause({ group, filter }: { readonly group: Schema<'DeadLetterGroup'>; r
   const { count, place, agent, step, errorClass, pattern, example, users, retryPending, firstAt, lastAt } = group;
   return (
     <li class="cause" data-row>
-      <b class="cause-count">{whole(count)}</b>
+      <b class="cause-count">{formatInteger(count)}</b>
       <div class="cause-text">
         <a href={link('/dead-letters', filter)}>
-          <b>{visible(errorClass)}</b> {visible(count === 1 && example.length < EXAMPLE_CHARS_MAX ? example : pattern)}
+          <b>{escapeInvisible(errorClass)}</b> {escapeInvisible(count === 1 && example.length < EXAMPLE_CHARS_MAX ? example : pattern)}
         </a>
         <span class="dim">
           {place} / {agent}
-          {step !== null && ` · step “${visible(step)}”`}
+          {step !== null && ` · step “${escapeInvisible(step)}”`}
           {users > 0 && ` · ${plural(users, 'user')}`} · first <Time at={firstAt} /> · last <Time at={lastAt} />
         </span>
-        {retryPending > 0 && <Badge tone="busy">{whole(retryPending)} will be retried at the next start</Badge>}
+        {retryPending > 0 && <Badge tone="busy">{formatInteger(retryPending)} will be retried at the next start</Badge>}
       </div>
       <div class="row">
-        <SettleLetters action="drop" label="Drop…" filter={filter} />
-        <SettleLetters action="retry" label={`Retry ${whole(count)}…`} filter={filter} kind="primary" />
+        <RetryOrDropDeadLetters action="drop" label="Drop…" filter={filter} />
+        <RetryOrDropDeadLetters action="retry" label={`Retry ${formatInteger(count)}…`} filter={filter} kind="primary" />
       </div>
     </li>
   );

@@ -14,7 +14,7 @@ import {
   Table,
   Time,
   type View,
-  whole,
+  formatInteger,
 } from '../ui.ts';
 import { Charts } from './fleets-charts.tsx';
 import {
@@ -34,15 +34,15 @@ const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
 
 const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? Infinity);
 
-export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rateOf: (of: Counts) => string }): View {
-  const messagesOf = ({ name }: Agent): string => messagesLink(fleet.name, { agent: name });
-  const edges = edgesOf(fleet);
+export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; readonly rateOf: (of: Counts) => string }): View {
+  const agentMessagesLink = ({ name }: Agent): string => messagesLink(fleet.name, { agent: name });
+  const edges = messageEdges(fleet);
   const nodes = fleet.agents.map((agent): GraphNode => {
     const { name, queued, running, approval, budget } = agent;
     const tone =
       budget?.exhausted === true || isSlow(agent) ? 'bad' : approval > 0 ? 'review' : queued + running > 0 ? 'busy' : 'ok';
-    const lines = [`${rateOf(agent)}/s · p95 ${duration(agent.p95Ms)}`, `${whole(queued)} queued · ${cost(agent)}`];
-    return { id: name, label: name, lines, tone: fleet.state === 'stopped' ? 'idle' : tone, href: messagesOf(agent) };
+    const lines = [`${formatRate(agent)}/s · p95 ${duration(agent.p95Ms)}`, `${formatInteger(queued)} queued · ${cost(agent)}`];
+    return { id: name, label: name, lines, tone: fleet.state === 'stopped' ? 'idle' : tone, href: agentMessagesLink(agent) };
   });
   const ends = [
     { id: INPUTS, label: 'Inputs and calls' },
@@ -53,13 +53,13 @@ export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rate
     kind: 'number',
     cell: (agent) => (
       <a class={agent[state] === 0 ? 'dim' : undefined} href={messagesLink(fleet.name, { agent: agent.name, state })}>
-        {whole(agent[state])}
+        {formatInteger(agent[state])}
       </a>
     ),
   });
   const columns: readonly Column<Agent>[] = [
     { title: 'Agent', cell: ({ name }) => name },
-    { title: 'Per second', kind: 'number', cell: rateOf },
+    { title: 'Per second', kind: 'number', cell: formatRate },
     number('Queued', 'queued'),
     number('Running', 'running'),
     number('Waiting', 'waiting'),
@@ -73,15 +73,15 @@ export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rate
       cell: (agent) =>
         isSlow(agent) ? badge(`${duration(agent.p95Ms)}, over ${duration(agent.sloMs)}`, 'bad') : duration(agent.p95Ms),
     },
-    { title: 'Tokens', kind: 'number', cell: ({ budget }) => whole(budget?.total.tokens ?? 0) },
+    { title: 'Tokens', kind: 'number', cell: ({ budget }) => formatInteger(budget?.total.tokens ?? 0) },
     { title: 'Cost', kind: 'number', cell: cost },
-    { title: 'Budget', kind: 'wide', cell: budgetOf },
+    { title: 'Budget', kind: 'wide', cell: renderBudget },
   ];
   const canaries = fleet.agents.filter(({ canary }) => canary !== null);
   return (
     <>
       <Charts fleet={fleet} />
-      <Table label="Agents" rows={fleet.agents} columns={columns} href={messagesOf} />
+      <Table label="Agents" rows={fleet.agents} columns={columns} href={agentMessagesLink} />
       <Panel title="Message flow">
         <Graph label="Agent graph" nodes={[...ends, ...nodes]} edges={edges} />
       </Panel>
@@ -94,7 +94,7 @@ export function Agents({ fleet, rateOf }: { readonly fleet: Fleet; readonly rate
   );
 }
 
-function edgesOf({ agents, inputs, outputs }: Fleet): GraphEdge[] {
+function messageEdges({ agents, inputs, outputs }: Fleet): GraphEdge[] {
   const emitted = agents.flatMap((agent) => agent.outputs);
   const outside = agents.flatMap((agent) => agent.inputs).filter((type) => inputs.includes(type) || !emitted.includes(type));
   return [{ name: INPUTS, outputs: outside }, ...agents].flatMap((from) =>
@@ -106,12 +106,12 @@ function edgesOf({ agents, inputs, outputs }: Fleet): GraphEdge[] {
   );
 }
 
-function budgetOf({ budget }: Agent): View | null {
+function renderBudget({ budget }: Agent): View | null {
   if (budget?.limit == null) return null;
   const { limit, used, exhausted, resumesAt } = budget;
   const parts = [
     limit.usd === undefined ? [] : `${formatDollars(used.usd)} of ${formatDollars(limit.usd)}`,
-    limit.tokens === undefined ? [] : `${whole(used.tokens)} of ${whole(limit.tokens)} tokens`,
+    limit.tokens === undefined ? [] : `${formatInteger(used.tokens)} of ${formatInteger(limit.tokens)} tokens`,
   ];
   return (
     <>
@@ -127,8 +127,8 @@ function budgetOf({ budget }: Agent): View | null {
   );
 }
 
-function failures({ failed, attempts }: Schema<'CanaryTally'>): string {
-  return attempts === 0 ? '–' : `${percent(failed, attempts)}% of ${whole(attempts)}`;
+function formatFailureRate({ failed, attempts }: Schema<'CanaryTally'>): string {
+  return attempts === 0 ? '–' : `${percent(failed, attempts)}% of ${formatInteger(attempts)}`;
 }
 
 const CANARY_COLUMNS: readonly Column<Agent>[] = [
@@ -136,7 +136,7 @@ const CANARY_COLUMNS: readonly Column<Agent>[] = [
   { title: 'Version', cell: ({ canary }) => canary!.version },
   { title: 'State', cell: ({ canary }) => badge(canary!.state) },
   { title: 'Share', kind: 'number', cell: ({ canary }) => `${canary!.percent}%` },
-  { title: 'Canary failures', kind: 'number', cell: ({ canary }) => failures(canary!.candidate) },
-  { title: 'Stable failures', kind: 'number', cell: ({ canary }) => failures(canary!.stable) },
+  { title: 'Canary failures', kind: 'number', cell: ({ canary }) => formatFailureRate(canary!.candidate) },
+  { title: 'Stable failures', kind: 'number', cell: ({ canary }) => formatFailureRate(canary!.stable) },
   { title: 'Reason', kind: 'wide', cell: ({ canary }) => canary!.reason },
 ];

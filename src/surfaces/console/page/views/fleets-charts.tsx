@@ -10,7 +10,7 @@ import {
   useLive,
   useQuery,
   type View,
-  whole,
+  formatInteger,
 } from '../ui.ts';
 import { type Fleet, messagesLink, notices } from './fleets-parts.tsx';
 import './fleets-charts.css';
@@ -26,15 +26,15 @@ export function Charts({ fleet: { name, agents, notes: known } }: { readonly fle
   const { range = '1h', agent } = useQuery();
   const series = useLive(endpoint('/fleets/{fleet}/series', { fleet: name, range, agent }));
   const day = range === '1h' ? {} : ({ month: 'short', day: 'numeric' } as const);
-  const timeOf = ({ at }: Schema<'SeriesPoint'>): string =>
+  const formatTime = ({ at }: Schema<'SeriesPoint'>): string =>
     new Date(at).toLocaleString(undefined, { ...day, hour: 'numeric', minute: '2-digit' });
   const draw = ({ points, total, notes }: Schema<'FleetSeries'>): View => {
     const common = {
       points,
       total,
-      timeOf,
+      timeOf: formatTime,
       shape: 'bars',
-      format: whole,
+      format: formatInteger,
       href: messagesLink(name, { agent, state: 'completed' }),
     } as const;
     const unit = total.usd === 0 && total.tokens > 0 ? 'tokens' : 'usd';
@@ -66,7 +66,7 @@ export function Charts({ fleet: { name, agents, notes: known } }: { readonly fle
             {...common}
             title="Spend"
             href={messagesLink(name, { agent })}
-            format={unit === 'usd' ? formatDollars : whole}
+            format={unit === 'usd' ? formatDollars : formatInteger}
             series={[{ name: unit === 'usd' ? 'spent' : unit, tone: 'ok', value: (one) => one[unit] }]}
           />
         </div>

@@ -17,7 +17,7 @@ import {
   useRef,
   type View,
   type ViewProps,
-  whole,
+  formatInteger,
 } from '../ui.ts';
 import { Agents } from './fleets-agents.tsx';
 import { Messages, SendMessage } from './fleets-messages.tsx';
@@ -28,7 +28,7 @@ const RATE_WINDOW_MS = 10_000;
 export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>): View {
   const fleet = useLive(endpoint('/fleets/{fleet}', { fleet: name }));
   const { data } = fleet;
-  const rateOf = useRates(data);
+  const formatRate = useRates(data);
   const tab = query['tab'];
   const tabs = [
     { id: 'agents', label: 'Agents' },
@@ -37,7 +37,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
   ];
   const counter = (label: string, state: CountedState, tone?: Stat['tone']): Stat => ({
     label,
-    value: whole(data![state]),
+    value: formatInteger(data![state]),
     href: messagesLink(name, { state }),
     ...(tone && data![state] > 0 && { tone }),
   });
@@ -46,7 +46,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
       {notices(one.notes)}
       <Stats
         items={[
-          { label: 'Throughput', value: rateOf(one), note: 'per second', href: messagesLink(name, { state: 'completed' }) },
+          { label: 'Throughput', value: formatRate(one), note: 'per second', href: messagesLink(name, { state: 'completed' }) },
           counter('Queued', 'queued'),
           counter('Running', 'running'),
           counter('Waiting', 'waiting'),
@@ -68,7 +68,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
       {!isMissing && <Tabs tabs={tabs} />}
       {tab === 'messages'
         ? !isMissing && <Messages name={name} fleet={data} query={query} />
-        : data && (tab === 'cluster' && data.kind === 'cluster' ? cluster(data) : <Agents fleet={data} rateOf={rateOf} />)}
+        : data && (tab === 'cluster' && data.kind === 'cluster' ? renderCluster(data) : <Agents fleet={data} rateOf={formatRate} />)}
     </>
   );
 }
@@ -88,7 +88,7 @@ function useRates(fleet: Fleet | undefined): (of: Counts) => string {
     const before = of === fleet ? first : first?.agents.find(({ name }) => name === of.name);
     if (before === undefined || fleet!.readAt === first!.readAt) return '–';
     const rate = (1000 * Math.max(0, of.completed - before.completed)) / (fleet!.readAt - first!.readAt);
-    return rate > 0 && rate < 10 ? rate.toFixed(1) : whole(rate);
+    return rate > 0 && rate < 10 ? rate.toFixed(1) : formatInteger(rate);
   };
 }
 
@@ -101,10 +101,10 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
     const share = most === 0 ? 1 : used[unit] / most;
     return { label, value: format(used[unit]), note: `of ${format(most)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) };
   };
-  return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', whole)])];
+  return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', formatInteger)])];
 }
 
-function cluster({ nodes, partitions }: Fleet): View {
+function renderCluster({ nodes, partitions }: Fleet): View {
   const nodeColumns: readonly Column<Fleet['nodes'][number]>[] = [
     { title: 'Node', cell: ({ name }) => name },
     { title: 'State', cell: ({ state }) => badge(state) },

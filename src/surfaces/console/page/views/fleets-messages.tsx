@@ -15,7 +15,7 @@ import {
   type View,
   type ViewProps,
 } from '../ui.ts';
-import { CancelMessages, SettleLetters } from './bulk-actions.tsx';
+import { CancelMessages, RetryOrDropDeadLetters } from './bulk-actions.tsx';
 import { type Fleet, messageLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable, userLink } from './search-results.tsx';
@@ -31,7 +31,7 @@ export function Messages({
   readonly query?: ViewProps['query'];
 }): View {
   const filter = useFilter('state');
-  const { state: _, ...ofLetters } = { ...filter, fleet: name };
+  const { state: _, ...deadLetterFilter } = { ...filter, fleet: name };
   const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet: name }), { pace: 'live' });
   const rows = messages.data?.items ?? [];
   const agents = fleet?.agents ?? [];
@@ -42,8 +42,8 @@ export function Messages({
       {filter.user !== undefined && <a href={userLink(name, filter.user)}>Export or erase this user</a>}
       {(filter.state === 'failed' || rows.some(({ deadLetter }) => deadLetter !== null)) && (
         <>
-          <a href={link('/dead-letters', ofLetters)}>Group by cause</a>
-          <SettleLetters action="retry" label="Retry matching…" filter={ofLetters} />
+          <a href={link('/dead-letters', deadLetterFilter)}>Group by cause</a>
+          <RetryOrDropDeadLetters action="retry" label="Retry matching…" filter={deadLetterFilter} />
         </>
       )}
       {rows.some(({ state }) => !FINAL_STATES.has(state)) && (

@@ -1,5 +1,5 @@
 /** The types, badges, links and formatters that the console's views of fleets share. */
-import { Badge, formatDollars, formatDuration, link, Notice, path, type Schema, type Tone, type View, whole } from '../ui.ts';
+import { Badge, formatDollars, formatDuration, link, Notice, path, type Schema, type Tone, type View, formatInteger } from '../ui.ts';
 
 export type FleetRow = Schema<'FleetRow'>;
 export type Fleet = Schema<'FleetDetail'>;
@@ -15,11 +15,11 @@ const TONES: readonly (readonly [Tone, RegExp])[] = [
   ['bad', /^(failed|refused|rejected|unknown|dead|rolled-back|unresponsive)$|halted$/],
 ];
 
-export function toneOf(state: string): Tone {
+export function stateTone(state: string): Tone {
   return TONES.find(([, states]) => states.test(state))?.[0] ?? 'idle';
 }
 
-export function badge(state: string, tone = toneOf(state)): View {
+export function badge(state: string, tone = stateTone(state)): View {
   return <Badge tone={tone}>{state === 'approval' ? 'held for approval' : state.replace('-', ' ')}</Badge>;
 }
 
@@ -48,7 +48,7 @@ export function messagesLink(
   return link(path`/fleets/${fleet}`, { tab: 'messages', ...filter });
 }
 
-export const count = (value: number | null): string => (value === null ? '–' : whole(value));
+export const count = (value: number | null): string => (value === null ? '–' : formatInteger(value));
 export const duration = (ms: number | null): string => (ms === null ? '–' : formatDuration(ms));
 export const cost = ({ budget }: Counts): string => formatDollars(budget?.total.usd ?? 0);
 

@@ -21,17 +21,17 @@ import {
   usePaged,
   type View,
   type ViewProps,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { parseJson } from './fleets-messages.tsx';
 import { badge, messageLink, messagesLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
 import { EventDetails } from './message-event.tsx';
-import { deadline, formatCost, lanesOf, mergeRuns } from './message-waterfall.tsx';
+import { deadline, formatCost, buildLanes, mergeRuns } from './message-waterfall.tsx';
 import { retryAction } from './retry-action.tsx';
 import './message.css';
 
 type History = Schema<'MessageTimeline'>;
-type Letter = History['deadLetters'][number];
+type DeadLetter = History['deadLetters'][number];
 
 const FINAL = ['completed', 'failed', 'cancelled'];
 const NEEDS_PERSON = ['approval', 'halt', 'stopped', 'breaker', 'budget'];
@@ -65,7 +65,7 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
         {all.waits.length > 0 && waitNotice(fleet, all.waits)}
         {summary(all)}
         <Split label="Event" aside={aside}>
-          <Timeline label="Waterfall" lanes={lanesOf(events, all.waits, current?.id)} />
+          <Timeline label="Waterfall" lanes={buildLanes(events, all.waits, current?.id)} />
           <Pager of={history} />
         </Split>
       </div>
@@ -94,7 +94,7 @@ function summary({ key, user, attributes, status, cost, correlation, idempotency
   const mono = (value: string | null): Content => value !== null && <span class="mono">{text(value)}</span>;
   const tags = Object.entries(attributes).map(([name, value]) => (
     <span class="message-tag">
-      <span class="dim">{visible(name)}</span> {text(value)}
+      <span class="dim">{escapeInvisible(name)}</span> {text(value)}
     </span>
   ));
   const fields: Record<string, Content> = {
@@ -165,7 +165,7 @@ function waitNotice(fleet: string, waits: History['waits']): View {
 }
 
 /** The notice for a dead letter. If its failure is open in the side panel (`isOpen`), the retry button is there instead. */
-function failureNotice(letter: Letter, isOpen: boolean): View {
+function failureNotice(letter: DeadLetter, isOpen: boolean): View {
   const { key, agent, type, detail, event } = letter;
   return (
     <Notice key={key} tone="bad">
@@ -183,7 +183,7 @@ function failureNotice(letter: Letter, isOpen: boolean): View {
   );
 }
 
-function retry({ ledger, key, resumes }: Letter, kind?: 'primary'): View {
+function retry({ ledger, key, resumes }: DeadLetter, kind?: 'primary'): View {
   const retried = ({ done }: { done: string }): string =>
     done === 'noted' ? 'It is retried when the fleet next starts' : 'Retried';
   return retryAction({ address: path`/dead-letters/${ledger}/${key}`, repeats: !resumes, done: retried, kind });

@@ -21,11 +21,11 @@ import {
   type Schema,
   useAction,
   useData,
-  useRefusal,
+  useMissingRoleReason,
   useShortcut,
   useState,
   type View,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import './halt.css';
 
@@ -58,7 +58,7 @@ export function haltTitle({ scope, level }: Pick<Halt, 'scope' | 'level'>): stri
 }
 
 function orderedBy({ by, reason }: Halt): string {
-  return visible(reason === '' ? `by ${by}` : `by ${by}: ${reason}`);
+  return escapeInvisible(reason === '' ? `by ${by}` : `by ${by}: ${reason}`);
 }
 
 function scopeName(scope: string): string {
@@ -140,8 +140,8 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
   const offered = useData(endpoint('/halts/plan', { scope: 'global' })).data?.scopes ?? [];
   const plan = useData(endpoint('/halts/plan', { scope }));
   const { isPending, problem, start } = useAction();
-  const refusal = useRefusal('operator');
-  const valueOf = (event: Event): string => (event.target as HTMLInputElement).value;
+  const refusal = useMissingRoleReason('operator');
+  const inputValue = (event: Event): string => (event.target as HTMLInputElement).value;
   const order = (): void => void start(async () => setReport(await post('/halts', {}, { scope, level, reason })));
   const form = (
     <>
@@ -159,7 +159,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
       </fieldset>
       <label class="field">
         Scope
-        <select onChange={(event: Event) => setScope(valueOf(event))}>
+        <select onChange={(event: Event) => setScope(inputValue(event))}>
           {[...new Set(['global', ...offered, first, scope])].map((one) => (
             <option key={one} value={one} selected={one === scope}>
               {scopeName(one)}
@@ -169,7 +169,7 @@ function HaltDialog({ first, close }: { readonly first: string; readonly close: 
       </label>
       <label class="field">
         Reason (optional)
-        <input maxlength={500} onInput={(event: Event) => setReason(valueOf(event))} />
+        <input maxlength={500} onInput={(event: Event) => setReason(inputValue(event))} />
       </label>
       <Load of={plan}>{planText}</Load>
       {refusal !== '' && <Notice>{refusal}</Notice>} {problem !== null && <Failure problem={problem} />}
@@ -202,9 +202,9 @@ function planText({ cluster, participants, resumeNeeds, roles, serverCanResume }
     : resumeNeeds === 1
       ? 'An approver can resume it here.'
       : `${keys}. This console counts as one.`;
-  const who =
+  const reachText =
     names.length === 0 ? 'Nothing is running in this scope; the halt blocks the next start.' : `${reach}: ${names.join(', ')}.`;
-  return <p class="dim halt-plan">{`${who} ${resume}`}</p>;
+  return <p class="dim halt-plan">{`${reachText} ${resume}`}</p>;
 }
 
 function reportText({ id, everybody, answers, warnings }: Report): Content {

@@ -19,7 +19,7 @@ import {
   useData,
   useState,
   type View,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.tsx';
 import { ExactJson } from '../components/exact.tsx';
@@ -104,14 +104,14 @@ function timeline(fleet: string | null, correlation: string | null): Content {
 function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const { id, hash, fleet, agents, reason, type } = item;
   const [isAsked, ask] = useState(false);
-  const whole = useData(isAsked ? endpoint('/approvals/{approval}', { approval: id }) : null);
-  const { data } = whole.data ?? item;
+  const details = useData(isAsked ? endpoint('/approvals/{approval}', { approval: id }) : null);
+  const { data } = details.data ?? item;
   const message = data !== undefined && <ExactJson value={data} label="Message" />;
   const receivers = agents.length === 0 ? `the outputs of ${fleet}` : agents.map((agent) => `${fleet}/${agent}`).join(', ');
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/approvals/{approval}/${decision}`, { approval: id }, { hash, comment });
-  const done = (verb: string) => (decided: Schema<'ApprovalDecision'>) =>
-    decided.applied === 'now' ? verb : `${verb}. It takes effect when ${fleet} next starts.`;
+  const done = (command: string) => (decided: Schema<'ApprovalDecision'>) =>
+    decided.applied === 'now' ? command : `${command}. It takes effect when ${fleet} next starts.`;
   const approval = {
     title: 'Approve this message?',
     body: (
@@ -161,10 +161,10 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     </>
   );
   return (
-    <Card label="Approval" tone="review" title={visible(reason)} about={about} since={since} actions={actions}>
+    <Card label="Approval" tone="review" title={escapeInvisible(reason)} about={about} since={since} actions={actions}>
       {message ||
         (isAsked ? (
-          <Load of={whole}>{() => null}</Load>
+          <Load of={details}>{() => null}</Load>
         ) : (
           <div>
             <button type="button" class="button" onClick={() => ask(true)}>
@@ -180,8 +180,8 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   const { host, key, fleet, type, audience, reason, detail, attempts, resumes, retryPending } = item;
   const address = path`/dead-letters/${host}/${key}`;
   const [isOpen, setOpen] = useState(false);
-  const whole = useData(isOpen ? endpoint('/dead-letters/{host}/{key}', { host, key }) : null);
-  type Whole = NonNullable<typeof whole.data>;
+  const fullLetter = useData(isOpen ? endpoint('/dead-letters/{host}/{key}', { host, key }) : null);
+  type FullLetter = NonNullable<typeof fullLetter.data>;
   const retried = ({ done }: { readonly done: string }): string =>
     done === 'noted'
       ? `It will be retried when ${fleet ?? host} next starts.`
@@ -217,13 +217,13 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
       {timeline(fleet, item.correlation)}
     </>
   );
-  const attempt = (one: Whole['history'][number]): View => (
+  const attempt = (one: FullLetter['history'][number]): View => (
     <li>
       <Time at={one.at} /> <b>{` ${one.reason} `}</b>
       <Clipped text={one.detail} chars={300} />
     </li>
   );
-  const details = ({ history, data, error }: Whole): View => (
+  const details = ({ history, data, error }: FullLetter): View => (
     <>
       {stackTrace(error as Thrown | undefined)}
       {data !== undefined && <Json value={data} label="Message" />}
@@ -235,7 +235,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
       <Code text={detail} label="Error" />
       <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
         <summary>Message and attempts</summary>
-        {isOpen && <Load of={whole}>{details}</Load>}
+        {isOpen && <Load of={fullLetter}>{details}</Load>}
       </details>
     </Card>
   );
@@ -274,14 +274,14 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
     ),
   ];
   const side = ({ author, text, confidence, at }: Conflict['sides'][number], i: number): View => {
-    const said = (
+    const sideText = (
       <p>
         <Clipped text={text} chars={600} />
       </p>
     );
     return (
       <div class="inbox-side">
-        {said}
+        {sideText}
         <div class="row dim">
           <span>
             {author}, {Math.round(confidence / 10)} % confidence
@@ -291,7 +291,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
         <div>
           {keyed(
             `${i + 1}`,
-            choice(`Keep side ${i + 1}…`, 'Keep only this side?', said, () => resolve({ side: i })),
+            choice(`Keep side ${i + 1}…`, 'Keep only this side?', sideText, () => resolve({ side: i })),
           )}
         </div>
       </div>
@@ -301,7 +301,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
     <Card
       label="Memory conflict"
       tone="review"
-      title={visible(about)}
+      title={escapeInvisible(about)}
       about={
         <span>
           {nameHost(memory)}, scope {scope}
@@ -310,7 +310,7 @@ function ConflictCard({ item: { memory, id, scope, about, question, sides }, sin
       since={since}
       actions={actions}
     >
-      {question !== null && <p>{visible(question)}</p>}
+      {question !== null && <p>{escapeInvisible(question)}</p>}
       <div class="columns">{sides.map(side)}</div>
     </Card>
   );
@@ -334,7 +334,7 @@ function QuestionCard({ item, since }: Props<Schema<'Question'>>): View {
     </a>
   );
   return (
-    <Card label="Question" tone="review" title={visible(title)} about={about} since={since} actions={open}>
+    <Card label="Question" tone="review" title={escapeInvisible(title)} about={about} since={since} actions={open}>
       <Markdown text={question} />
       {sent !== undefined && <SentNotice fleet={fleet!} id={sent} />}
       <ReplyForm task={nameTask(item)} label="Your answer" onSent={(_, message) => setSent(message)} />
@@ -357,7 +357,7 @@ function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
     </span>
   );
   return (
-    <Card label="Held change" tone="review" title={visible(title)} about={about} since={since} actions={review}>
+    <Card label="Held change" tone="review" title={escapeInvisible(title)} about={about} since={since} actions={review}>
       <ReviewReasons reasons={reasons} />
     </Card>
   );
@@ -380,7 +380,7 @@ function HaltCard({ item, since }: Props<Halt>): View {
       since={since}
       actions={keyed('r', <Resume halt={item} />)}
     >
-      {reason !== '' && <p>{visible(reason)}</p>}
+      {reason !== '' && <p>{escapeInvisible(reason)}</p>}
       {confirmed.length > 0 && <p>The resume is confirmed by {confirmed.join(', ')}.</p>}
     </Card>
   );
@@ -401,7 +401,7 @@ function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } 
     <Card
       label="Alert"
       tone={severity === 'page' ? 'bad' : 'busy'}
-      title={visible(`${nameHost(subject)}: ${detail}`)}
+      title={escapeInvisible(`${nameHost(subject)}: ${detail}`)}
       about={about}
     >
       {advice !== '' && (runbook === null ? <p>Next: {advice}</p> : <Markdown text={advice} />)}
@@ -412,7 +412,7 @@ function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } 
 function UnreadableCard({ item }: Props<{ readonly detail: string }>): View {
   return (
     <Card label="Unreadable" tone="bad" title="The inbox may be incomplete">
-      <p>{visible(item.detail)}</p>
+      <p>{escapeInvisible(item.detail)}</p>
     </Card>
   );
 }

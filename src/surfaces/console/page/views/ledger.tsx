@@ -30,8 +30,8 @@ import {
   useState,
   type View,
   type ViewProps,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
 import { entryLink, type Ledger, nothingFound } from './records.tsx';
 
@@ -56,7 +56,7 @@ function Ledgers(): View {
     if (unreadable !== null)
       return (
         <>
-          <Badge tone="bad">unreadable</Badge> {visible(unreadable)}
+          <Badge tone="bad">unreadable</Badge> {escapeInvisible(unreadable)}
         </>
       );
     // An imported fleet has two ledgers with one name.
@@ -70,9 +70,9 @@ function Ledgers(): View {
     );
   };
   const columns: readonly Column<Ledger>[] = [
-    { title: 'Ledger', cell: ({ name }: Ledger) => visible(name) },
+    { title: 'Ledger', cell: ({ name }: Ledger) => escapeInvisible(name) },
     { title: 'Stored in', kind: 'optional', cell: ({ cluster }: Ledger) => (cluster ? 'PostgreSQL' : 'state directory') },
-    { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : whole(entries)) },
+    { title: 'Entries', kind: 'number', cell: ({ entries }: Ledger) => (entries === null ? '–' : formatInteger(entries)) },
     { title: 'Verification', kind: 'wide', cell: state },
   ];
   return (
@@ -83,7 +83,7 @@ function Ledgers(): View {
         </button>
       </PageHeader>
       {problem !== null && <Failure problem={problem} />}
-      <div role="status">{verification !== null && result(verification)}</div>
+      <div role="status">{verification !== null && renderVerification(verification)}</div>
       <Table
         label="Ledgers"
         paged={paged}
@@ -99,7 +99,7 @@ function Ledgers(): View {
   );
 }
 
-function result({ result: verdict, startedAt, ledgers, findings, unchecked }: Verification): View {
+function renderVerification({ result: verdict, startedAt, ledgers, findings, unchecked }: Verification): View {
   const [tone, title] = (
     {
       verified: ['ok', `Verified ${plural(ledgers.length, 'ledger')}: none was changed, truncated or removed.`],
@@ -117,7 +117,7 @@ function result({ result: verdict, startedAt, ledgers, findings, unchecked }: Ve
       <div>
         <b>{title}</b>
         {lines.map((line) => (
-          <div>{visible(line)}</div>
+          <div>{escapeInvisible(line)}</div>
         ))}
         <div>
           Started <Time at={startedAt} />. Verification detects changes made after an entry was written; it does not prove that
@@ -133,12 +133,12 @@ function Entries({ params: { ledger }, query: { q, kind, correlation } }: ViewPr
   const columns: readonly Column<Entry>[] = [
     { title: 'Entry', kind: 'number', cell: ({ index }: Entry) => String(index) },
     { title: 'Kind', kind: 'optional', cell: (entry: Entry) => entry.kind },
-    { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => visible(summary) },
+    { title: 'Summary', kind: 'wide', cell: ({ summary }: Entry) => escapeInvisible(summary) },
     { title: 'When', kind: 'optional', cell: ({ at }: Entry) => <Time at={at} /> },
   ];
   return (
     <>
-      <PageHeader title={visible(ledger)} trail={[TRAIL]}>
+      <PageHeader title={escapeInvisible(ledger)} trail={[TRAIL]}>
         <button type="button" class="button" onClick={paged.reload}>
           Refresh
         </button>
@@ -170,7 +170,7 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
     );
     return (
       <div class="stack">
-        <Facts of={{ Kind: kind, Written: <Time at={at} />, Correlation: related, Summary: visible(summary) }} />
+        <Facts of={{ Kind: kind, Written: <Time at={at} />, Correlation: related, Summary: escapeInvisible(summary) }} />
         {body !== null && (
           <Panel title="Body">
             <Json value={body} label="Body" />
@@ -194,7 +194,7 @@ function OneEntry({ params: { ledger, index } }: ViewProps<'ledger' | 'index'>):
   };
   return (
     <>
-      <PageHeader title={`Entry ${index}`} trail={[TRAIL, [visible(ledger), link(list)]]} />
+      <PageHeader title={`Entry ${index}`} trail={[TRAIL, [escapeInvisible(ledger), link(list)]]} />
       <Load of={entry}>{show}</Load>
     </>
   );

@@ -23,7 +23,7 @@ import {
   useData,
   type View,
   type ViewProps,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import './memory.css';
 
@@ -58,8 +58,8 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
   const found = useData(endpoint('/memories/search', { memory: name, q: query['q'], scope: query['scope'], limit: LIMIT }));
   const current = found.data?.items.find(({ id }) => id === query['id']);
   const columns: readonly Column<Hit>[] = [
-    { title: 'Memory', kind: 'wide', cell: ({ text }: Hit) => visible(text.length > 200 ? `${text.slice(0, 200)}…` : text) },
-    { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => visible(author) },
+    { title: 'Memory', kind: 'wide', cell: ({ text }: Hit) => escapeInvisible(text.length > 200 ? `${text.slice(0, 200)}…` : text) },
+    { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => escapeInvisible(author) },
     { title: 'Scope', kind: 'optional', cell: ({ scope }: Hit) => scope },
     { title: 'Confidence', kind: 'number', cell: confidence },
     { title: 'Learned', kind: 'optional', cell: ({ at }: Hit) => <Time at={at} /> },
@@ -67,7 +67,7 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
   const results = ({ items, gaps }: Found): View => (
     <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} />}>
       {gaps.map((gap) => (
-        <Notice>{visible(gap)}</Notice>
+        <Notice>{escapeInvisible(gap)}</Notice>
       ))}
       <Table
         label="Memories"
@@ -117,18 +117,18 @@ function Provenance({ hit }: { readonly hit: Hit }): View {
   );
   const facts = {
     Id: <span class="mono">{hit.id}</span>,
-    Author: visible(hit.author),
-    'Adopted from': visible(hit.from ?? ''),
-    'Author before import': visible(hit.importedAuthor ?? ''),
+    Author: escapeInvisible(hit.author),
+    'Adopted from': escapeInvisible(hit.from ?? ''),
+    'Author before import': escapeInvisible(hit.importedAuthor ?? ''),
     Scope: hit.scope,
     Kind: `${hit.type}, ${hit.status}`,
     Confidence: confidence(hit),
     Learned: <Time at={hit.at} />,
     'Last changed': <Time at={hit.changedAt} />,
     'Follows from': hit.sources.join(', '),
-    'Copied from': visible(hit.origin ?? ''),
-    Tags: visible(hit.tags.join(', ')),
-    Match: visible(hit.why),
+    'Copied from': escapeInvisible(hit.origin ?? ''),
+    Tags: escapeInvisible(hit.tags.join(', ')),
+    Match: escapeInvisible(hit.why),
   };
   return (
     <div class="stack">

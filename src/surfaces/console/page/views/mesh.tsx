@@ -5,18 +5,18 @@
  * Agents are grouped into clusters and sectors, and T is the target time at which they commit an operation. `cells` has one byte
  * for each agent: its lowest three bits are the state, and 255 means that the position has no agent.
  */
-import { act, Said } from '../act.tsx';
-import { Arrival, Formation } from '../charts.tsx';
+import { act, CommandReplyNotice } from '../act.tsx';
+import { ArrivalChart, DispatchChart } from '../charts.tsx';
 import { isDark } from '../color-scheme.ts';
-import type { Boot } from '../cells.ts';
-import type { Answer, Mesh } from '../data.ts';
-import { decode, MeshMap } from '../map.tsx';
+import type { BootData } from '../cells.ts';
+import type { CommandReply, Mesh } from '../data.ts';
+import { decodeCells, MeshMap } from '../map.tsx';
 import { useStore } from '../store.ts';
 import {
   Action,
   type Area,
   Badge,
-  clock,
+  formatClockTime,
   Empty,
   endpoint,
   formatDuration,
@@ -32,10 +32,10 @@ import {
   useEffect,
   useLive,
   useQuery,
-  useRefusal,
+  useMissingRoleReason,
   useState,
   type View,
-  whole,
+  formatInteger,
 } from '../ui.ts';
 import { Members } from './mesh-members.tsx';
 import './mesh.css';
@@ -43,7 +43,7 @@ import './mesh.css';
 /** The state number of an agent that is offline. */
 const LOST = 4;
 const FLEETS_MS = 5000;
-const boot = JSON.parse(document.querySelector('#boot')!.textContent) as Boot;
+const boot = JSON.parse(document.querySelector('#boot')!.textContent) as BootData;
 
 export const MESH: Area = { views: { '/mesh': MeshView } };
 
@@ -74,7 +74,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   const { sector = '' } = useQuery();
   const chosen = /^\d+$/.test(sector) ? Number(sector) : null;
   const { status, moment, last } = mesh;
-  const there = status.active + status.degraded;
+  const reachable = status.active + status.degraded;
   const next = status.underWay[0];
   const strong = (text: string): View => <b>{text}</b>;
   const lede =
@@ -83,7 +83,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
           strong(next.operation.replace(/-[0-9a-f]{12}$/, '')),
           ' in ',
           strong(formatDuration(next.target - mesh.at)),
-          `, ${whole(next.ready)} are ready`,
+          `, ${formatInteger(next.ready)} are ready`,
         ]
       : last === null
         ? ['No operations yet. Start one with skein broadcast, ask or delegate.']
@@ -96,16 +96,16 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
             `, ${formatDuration(mesh.at - last.target)} ago`,
           ];
   const notes = [
-    ...(status.openClusters > 0 ? [`${whole(status.openClusters)} clusters have an open circuit breaker`] : []),
+    ...(status.openClusters > 0 ? [`${formatInteger(status.openClusters)} clusters have an open circuit breaker`] : []),
     ...(status.frozen.length > 0 ? [`frozen: ${status.frozen.slice(0, 4).join(', ')}`] : []),
     ...status.restrictions,
     ...mesh.asked.map(({ job, asked, text }) => `job ${job} is waiting for ${asked.join(' or ')}: ${text}`),
   ];
   const incidents = mesh.incidents.map(({ at, where, agents, done }) => (
     <li key={at + where}>
-      <time>{clock(at)}</time>
+      <time>{formatClockTime(at)}</time>
       <span>
-        <b>{where}</b> {done}, {whole(agents)} agents
+        <b>{where}</b> {done}, {formatInteger(agents)} agents
       </span>
     </li>
   ));
@@ -122,15 +122,15 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
   );
   const stats: readonly (Stat | false)[] = [
     { label: 'Mean time to be ready', value: formatDuration(status.meanImpedanceMs) },
-    { label: 'Offline', value: whole(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
-    { label: 'Conflicts, last hour', value: whole(status.conflictsHour), tone: status.conflictsHour > 0 ? 'review' : undefined },
+    { label: 'Offline', value: formatInteger(status.offline), tone: status.offline > 0 ? 'bad' : undefined },
+    { label: 'Conflicts, last hour', value: formatInteger(status.conflictsHour), tone: status.conflictsHour > 0 ? 'review' : undefined },
     last?.offUs != null &&
       last.timed !== false && { label: 'Median delay after T', value: (last.offUs.p50 / 1000).toFixed(2), note: 'ms' },
   ];
   return (
     <>
       <PageHeader
-        title={`${whole(there)} of ${whole(status.agents)} ${mesh.synthetic === true ? 'synthetic agents' : 'agents'} active`}
+        title={`${formatInteger(reachable)} of ${formatInteger(status.agents)} ${mesh.synthetic === true ? 'synthetic agents' : 'agents'} active`}
         status={<Badge tone={status.mode === 'FULL' ? 'ok' : 'bad'}>{status.mode}</Badge>}
         lede={lede}
       />
@@ -151,7 +151,7 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
                 count > 0 && (
                   <li key={state}>
                     <i class={`sw s${state}`} />
-                    {boot.states[state]} <b>{whole(count)}</b>
+                    {boot.states[state]} <b>{formatInteger(count)}</b>
                   </li>
                 ),
             )}
@@ -170,13 +170,13 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
                 <figcaption>
                   <b>Dispatch</b> when each class was sent the message, and when it was ready
                 </figcaption>
-                <Formation last={last} boot={boot} />
+                <DispatchChart last={last} boot={boot} />
               </figure>
               <figure>
                 <figcaption>
                   <b>Arrival</b> commit times relative to T; the {last.windowMs} ms window is shaded
                 </figcaption>
-                <Arrival last={last} />
+                <ArrivalChart last={last} />
               </figure>
             </div>
           )}
@@ -188,13 +188,13 @@ function NumberedMesh({ mesh }: { readonly mesh: Mesh }): View {
 
 /** A text box that sends a question or a command in plain language to the mesh. */
 function Ask(): View {
-  const [said, setSaid] = useState<Answer | null>(null);
-  const refusal = useRefusal('operator');
+  const [reply, setReply] = useState<CommandReply | null>(null);
+  const refusal = useMissingRoleReason('operator');
   const ask = async (event: Event): Promise<void> => {
     event.preventDefault();
     const input = (event.target as HTMLFormElement).querySelector('input')!;
     input.select(); // so that the next input replaces the text
-    if (input.value.trim() !== '') setSaid(await act(['say', input.value.trim()]));
+    if (input.value.trim() !== '') setReply(await act(['say', input.value.trim()]));
   };
   return (
     <>
@@ -208,10 +208,10 @@ function Ask(): View {
           />
         </form>
       </div>
-      {said !== null && (
+      {reply !== null && (
         <div class="answer">
-          <Said answer={said} />
-          <button type="button" class="button" onClick={() => setSaid(null)}>
+          <CommandReplyNotice answer={reply} />
+          <button type="button" class="button" onClick={() => setReply(null)}>
             Close
           </button>
         </div>
@@ -221,22 +221,22 @@ function Ask(): View {
 }
 
 function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh }): View {
-  const [plan, setPlan] = useState<Answer | null>(null);
-  const [done, setDone] = useState<Answer | null>(null);
+  const [plan, setPlan] = useState<CommandReply | null>(null);
+  const [done, setDone] = useState<CommandReply | null>(null);
   const { clustersPerSector, agentsPerCluster, cells } = mesh.moment;
   const size = clustersPerSector * agentsPerCluster;
-  const mine = decode(cells).subarray(sector * size, (sector + 1) * size);
+  const sectorCells = decodeCells(cells).subarray(sector * size, (sector + 1) * size);
   const clusters = Array.from({ length: clustersPerSector }, (_, i) =>
-    mine.subarray(i * agentsPerCluster, (i + 1) * agentsPerCluster),
+    sectorCells.subarray(i * agentsPerCluster, (i + 1) * agentsPerCluster),
   );
-  const lost = mine.reduce((sum, cell) => (cell !== 255 && (cell & 7) === LOST ? sum + 1 : sum), 0);
-  const all = mine.reduce((sum, cell) => (cell === 255 ? sum : sum + 1), 0);
+  const lost = sectorCells.reduce((sum, cell) => (cell !== 255 && (cell & 7) === LOST ? sum + 1 : sum), 0);
+  const all = sectorCells.reduce((sum, cell) => (cell === 255 ? sum : sum + 1), 0);
   const target = `sector/${sector}`;
   const isFrozen = mesh.status.frozen.includes(target) || mesh.status.frozen.includes('mesh');
-  const mayPlan = useRefusal('operator') === '';
+  const mayPlan = useMissingRoleReason('operator') === '';
   // Load the plan for healing the sector, so that it is shown before the user presses the button.
   useEffect(() => void (mayPlan && act(['heal', target], true).then(setPlan)), [sector, lost > 0]);
-  const press = (verb: string) => async (): Promise<void> => setDone(await act([verb, target]));
+  const press = (command: string) => async (): Promise<void> => setDone(await act([command, target]));
   return (
     <>
       <div class="panel-head">
@@ -247,7 +247,7 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
         </div>
       </div>
       <p class="dim">
-        {whole(all - lost)} of {whole(all)} agents active
+        {formatInteger(all - lost)} of {formatInteger(all)} agents active
       </p>
       <div class="clusters">
         {clusters.map((cluster, i) => (
@@ -272,7 +272,7 @@ function Sector({ sector, mesh }: { readonly sector: number; readonly mesh: Mesh
         <Action label="Heal" role="operator" run={press('heal')} disabled={lost === 0 && 'No agent of this sector is offline.'} />
         <Action label="Freeze" role="operator" run={press('freeze')} disabled={isFrozen && 'This sector is frozen already.'} />
       </div>
-      {done !== null && <Said answer={done} />}
+      {done !== null && <CommandReplyNotice answer={done} />}
       {isFrozen && (
         <p class="dim">
           To thaw it, run in a terminal: <code>skein mesh thaw {target}</code>

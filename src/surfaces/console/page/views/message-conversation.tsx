@@ -11,7 +11,7 @@ import {
   useData,
   useRef,
   type View,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { formatCost, type Span } from './message-waterfall.tsx';
 
@@ -47,7 +47,7 @@ export function Conversation({ fleet, event }: { readonly fleet: string; readonl
 /** A prompt is shown verbatim, as the model received it. An answer is rendered as Markdown. */
 function drawPart(part: Schema<'ModelPart'>, isAnswer: boolean): View {
   if ('name' in part) {
-    const label = `${part.type === 'tool-call' ? 'Calls' : 'Result of'} ${visible(part.name)}`;
+    const label = `${part.type === 'tool-call' ? 'Calls' : 'Result of'} ${escapeInvisible(part.name)}`;
     return (
       <>
         <code>{label}</code>

@@ -17,11 +17,11 @@ import {
   useRef,
   useState,
   type View,
-  whole,
+  formatInteger,
 } from '../ui.ts';
 import { badge, duration } from './fleets-parts.tsx';
 import { Conversation } from './message-conversation.tsx';
-import { deadline, formatCost, namesOf, type Span } from './message-waterfall.tsx';
+import { deadline, formatCost, spanLabels, type Span } from './message-waterfall.tsx';
 import { stackTrace } from './retry-action.tsx';
 
 interface EventProps {
@@ -63,7 +63,7 @@ export function EventDetails({
     model === undefined &&
     event.input === undefined &&
     (kind === 'call' || kind === 'attempt' || status === 'failed');
-  const names = namesOf(event);
+  const names = spanLabels(event);
   const facts = {
     [kind === 'message' ? 'From' : 'Agent']: agent,
     Type: kind === 'message' && event.name,
@@ -125,7 +125,7 @@ function Value({
     if (one.state === 'large')
       return (
         <button type="button" class="button" onClick={() => setWanted(true)}>
-          Load {whole(one.bytes)} bytes
+          Load {formatInteger(one.bytes)} bytes
         </button>
       );
     return (

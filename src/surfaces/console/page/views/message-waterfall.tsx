@@ -1,7 +1,7 @@
 /** Turns the events of a message's timeline into the nested lanes of a waterfall chart. */
 /// <reference lib="es2024.collection" />
-import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, visible } from '../ui.ts';
-import { shortType, toneOf } from './fleets-parts.tsx';
+import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, escapeInvisible } from '../ui.ts';
+import { shortType, stateTone } from './fleets-parts.tsx';
 
 type Cost = Schema<'TimelineCost'>;
 /** An event, or an attempt merged from its `runs`. An attempt has one run of the handler, and one more after each suspension. */
@@ -24,7 +24,7 @@ export function mergeRuns(events: readonly Span[]): Span[] {
   );
 }
 
-export function lanesOf(spans: readonly Span[], waits: readonly Schema<'TimelineWait'>[], current: string | undefined): Lane[] {
+export function buildLanes(spans: readonly Span[], waits: readonly Schema<'TimelineWait'>[], current: string | undefined): Lane[] {
   const ids = new Set(spans.map(({ id }) => id));
   const children = Map.groupBy(spans, ({ parent }) => (ids.has(parent ?? '') ? parent : null));
   const lanes = (span: Span, depth: number): Lane[] => {
@@ -33,21 +33,21 @@ export function lanesOf(spans: readonly Span[], waits: readonly Schema<'Timeline
     const notes = [!UNREMARKABLE.includes(status) && status.replace('-', ' '), (cost?.usd ?? 0) > 0 && formatDollars(cost!.usd)];
     const isUnstarted = kind === 'message' && below.length === 0 && waits.some(({ message }) => message === id);
     const lane: Lane = {
-      ...namesOf(span),
+      ...spanLabels(span),
       depth,
       note: notes.filter(Boolean).join(' · '),
-      tone: toneOf(status),
+      tone: stateTone(status),
       href: linkHere({ event: id }),
       current: id === current,
-      bars: isUnstarted ? [{ from: span.at, to: null, tone: 'idle', isWait: true }] : barsOf(span),
+      bars: isUnstarted ? [{ from: span.at, to: null, tone: 'idle', isWait: true }] : buildBars(span),
     };
     return [lane, ...below.flatMap((one) => lanes(one, depth + 1))];
   };
   return (children.get(null) ?? []).flatMap((span) => lanes(span, 0));
 }
 
-export function namesOf({ kind, name, agent, model }: Span): { readonly kind: string; readonly label: string } {
-  if (model !== undefined) return { kind: 'model', label: visible(model) };
+export function spanLabels({ kind, name, agent, model }: Span): { readonly kind: string; readonly label: string } {
+  if (model !== undefined) return { kind: 'model', label: escapeInvisible(model) };
   if (kind === 'attempt')
     return { kind: 'agent', label: name === 'attempt 1' ? agent! : `${agent}, ${name.replace('attempt 1, ', '')}` };
   return {
@@ -55,7 +55,7 @@ export function namesOf({ kind, name, agent, model }: Span): { readonly kind: st
     label:
       kind === 'approval' || (kind === 'dead-letter' && name.includes('/'))
         ? ''
-        : visible(kind === 'step' ? name : shortType(name)),
+        : escapeInvisible(kind === 'step' ? name : shortType(name)),
   };
 }
 
@@ -72,11 +72,11 @@ export function deadline(at: number): View {
   );
 }
 
-function barsOf(span: Span): Bar[] {
+function buildBars(span: Span): Bar[] {
   const { kind, at, status, queuedMs = 0, until, runs = [span] } = span;
-  const endOf = (one: Span): number | null =>
+  const spanEnd = (one: Span): number | null =>
     one.durationMs === null && (one.status === 'running' || one.status === 'waiting') ? null : one.at + (one.durationMs ?? 0);
-  const [to, tone] = [endOf(span), status === 'suspended' ? 'ok' : toneOf(status)];
+  const [to, tone] = [spanEnd(span), status === 'suspended' ? 'ok' : stateTone(status)];
   if (kind !== 'attempt' && kind !== 'step') return [{ from: at, to, tone: kind === 'approval' ? 'review' : tone, isWait: true }];
   const pause = (label: string, from: number, end: number | null): Bar => ({
     label,
@@ -90,6 +90,6 @@ function barsOf(span: Span): Bar[] {
     ...(queuedMs > 0 ? [pause('Queued', at - queuedMs, at)] : []),
     ...(runs.length > 1 ? [pause('With its waits', at, to)] : []),
     ...(until !== undefined && to !== null ? [pause('Backoff', to, until > Date.now() ? null : until)] : []),
-    ...runs.map((run) => ({ from: run.at, to: endOf(run), tone })),
+    ...runs.map((run) => ({ from: run.at, to: spanEnd(run), tone })),
   ];
 }

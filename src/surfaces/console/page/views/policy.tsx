@@ -23,7 +23,7 @@ import {
   usePaged,
   type View,
   type ViewProps,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { entryLink, type Ledger, nothingFound } from './records.tsx';
 
@@ -77,10 +77,10 @@ function Decisions({ names, query }: { readonly names: readonly string[]; readon
   const filter = { ledger: query['ledger'] ?? names[0], verdict: query['verdict'] };
   const paged = usePaged(endpoint('/policy/decisions', filter), { pace: 10_000 });
   const columns: readonly Column<Decision>[] = [
-    { title: 'Action', cell: ({ action }: Decision) => visible(action) },
+    { title: 'Action', cell: ({ action }: Decision) => escapeInvisible(action) },
     { title: 'Verdict', cell: ({ verdict }: Decision) => <Badge tone={TONES[verdict]}>{verdict}</Badge> },
-    { title: 'Agent', kind: 'optional', cell: ({ agent }: Decision) => visible(agent ?? '–') },
-    { title: 'Rule', cell: (one: Decision) => visible(one.rules.join(', ') || '–') },
+    { title: 'Agent', kind: 'optional', cell: ({ agent }: Decision) => escapeInvisible(agent ?? '–') },
+    { title: 'Rule', cell: (one: Decision) => escapeInvisible(one.rules.join(', ') || '–') },
     {
       title: 'Reason',
       kind: 'wide',
@@ -116,16 +116,16 @@ function rules(policy: Policy): View {
   const columns: readonly Column<Change>[] = [
     { title: 'Policy', cell: (one: Change) => <span class="mono">{one.policy.slice(0, 12)}</span> },
     { title: 'Change', cell: ({ kind }: Change) => (kind === 'activate' ? 'activated' : 'restored') },
-    { title: 'Signed by', kind: 'wide', cell: ({ by }: Change) => visible(by.join(', ')) },
+    { title: 'Signed by', kind: 'wide', cell: ({ by }: Change) => escapeInvisible(by.join(', ')) },
     { title: 'When', cell: ({ at }: Change) => <Time at={at} /> },
   ];
   return (
     <div class="stack">
       <p class="dim">
-        Reviewers: {visible(policy.reviewers.join(', '))}. {own}
+        Reviewers: {escapeInvisible(policy.reviewers.join(', '))}. {own}
       </p>
       {policy.rules.map(({ id, text }) => (
-        <Panel title={visible(id)}>
+        <Panel title={escapeInvisible(id)}>
           <Code text={text} label={`Rule ${id}`} />
         </Panel>
       ))}

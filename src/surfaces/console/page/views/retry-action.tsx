@@ -45,13 +45,13 @@ export function restartAction({ address, done, disabled }: Omit<RetryProps, 'rep
 }
 
 export function stackTrace(error: Thrown | undefined): View | false {
-  const textOf = ({ name, message, stack = '', cause }: Thrown): string =>
+  const formatError = ({ name, message, stack = '', cause }: Thrown): string =>
     [
       `${name}: ${message}`,
       ...stack.split('\n').filter((line) => /^\s+at /.test(line)),
-      ...(cause === undefined ? [] : [`caused by ${textOf(cause)}`]),
+      ...(cause === undefined ? [] : [`caused by ${formatError(cause)}`]),
     ].join('\n');
-  return error !== undefined && <Code label="Stack trace" text={textOf(error)} />;
+  return error !== undefined && <Code label="Stack trace" text={formatError(error)} />;
 }
 
 function retry(path: string): Promise<Retried> {

@@ -18,7 +18,7 @@ import {
   useRef,
   useState,
   type View,
-  whole,
+  formatInteger,
 } from '../ui.ts';
 import { type Draft, useDraft } from './review-drafts.ts';
 import { DiffTable } from './review-lines.tsx';
@@ -69,7 +69,7 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
           <div class="row">
             <span>
               <b>
-                {items.length < total && `${whole(items.length)} of `}
+                {items.length < total && `${formatInteger(items.length)} of `}
                 {plural(total, 'file')}
               </b>{' '}
               in <code>{change.slice(0, 12)}</code>
@@ -124,8 +124,8 @@ function useSplit(): [boolean, (isSplit: boolean) => void] {
 function Size({ added, removed }: Pick<File, 'added' | 'removed'>): View {
   return (
     <span class="diff-size">
-      {added > 0 && <span class="ansi-green">+{whole(added)}</span>}{' '}
-      {removed > 0 && <span class="ansi-red">−{whole(removed)}</span>}
+      {added > 0 && <span class="ansi-green">+{formatInteger(added)}</span>}{' '}
+      {removed > 0 && <span class="ansi-red">−{formatInteger(removed)}</span>}
     </span>
   );
 }
@@ -139,16 +139,16 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
     section.querySelector('summary')!.focus({ preventScroll: true });
   };
   const entry = (file: File, i: number): Content => {
-    const cut = file.path.lastIndexOf('/') + 1;
+    const nameStart = file.path.lastIndexOf('/') + 1;
     return (
       file.path.toLowerCase().includes(filter.toLowerCase()) && (
         <button key={i} type="button" onClick={() => jump(i)}>
           <span>
             <span class="dim">
-              <Exact text={file.path.slice(0, cut)} />
+              <Exact text={file.path.slice(0, nameStart)} />
             </span>
             <wbr />
-            <Exact text={file.path.slice(cut)} />
+            <Exact text={file.path.slice(nameStart)} />
           </span>
           {file.heldFor.length > 0 && <Badge tone="review">held</Badge>}
           <Size {...file} />
@@ -200,9 +200,9 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
 }
 
 function Part(props: FileProps & { readonly isWhole: boolean; readonly cursor: string | null }): View {
-  const { file, change, diffOf, cursor, isWhole } = props;
+  const { file, change, diffOf: diffEndpoint, cursor, isWhole } = props;
   const [isWanted, setWanted] = useState(props.isEager);
-  const found = useData(isWanted ? diffOf({ path: file.path, cursor, whole: isWhole }) : null);
+  const found = useData(isWanted ? diffEndpoint({ path: file.path, cursor, whole: isWhole }) : null);
   const space = useRef<HTMLDivElement>(null);
   useEffect(() => {
     const observer = new IntersectionObserver((entries) => entries.some((one) => one.isIntersecting) && setWanted(true), {

@@ -30,7 +30,7 @@ export function useDraft(task: TaskName): Draft {
 }
 
 /** Identifies a comment by the line that it is attached to. */
-export const anchorOf = ({ change, path, side, line }: Omit<DraftComment, 'text' | 'quote'>): string =>
+export const commentAnchor = ({ change, path, side, line }: Omit<DraftComment, 'text' | 'quote'>): string =>
   `${change} ${side} ${line} ${path}`;
 
 export class Draft extends Store<Contents> {
@@ -55,15 +55,15 @@ export class Draft extends Store<Contents> {
   }
 
   open(comment: DraftComment): void {
-    this.opened = anchorOf(comment);
+    this.opened = commentAnchor(comment);
     const { comments } = this.value;
-    this.edit({ comments: comments.some((one) => anchorOf(one) === this.opened) ? comments : [...comments, comment] });
+    this.edit({ comments: comments.some((one) => commentAnchor(one) === this.opened) ? comments : [...comments, comment] });
   }
 
   /** Sets the text of a comment. Null deletes the comment. */
   write(anchor: string, text: string | null): void {
     this.edit({
-      comments: this.value.comments.flatMap((one) => (anchorOf(one) === anchor ? (text === null ? [] : { ...one, text }) : one)),
+      comments: this.value.comments.flatMap((one) => (commentAnchor(one) === anchor ? (text === null ? [] : { ...one, text }) : one)),
     });
   }
 

@@ -3,8 +3,8 @@ import { markInvisible } from '../components/exact.tsx';
 import type { Token } from '../components/grammars.ts';
 import { type Highlighter, useHighlighter } from '../components/highlight.ts';
 import { useStore } from '../store.ts';
-import { type Content, type Schema, useMemo, type View, visible } from '../ui.ts';
-import { anchorOf, type Draft } from './review-drafts.ts';
+import { type Content, type Schema, useMemo, type View, escapeInvisible } from '../ui.ts';
+import { commentAnchor, type Draft } from './review-drafts.ts';
 import { CommentEditor } from './review-reply.tsx';
 
 const SIDES = ['before', 'after'] as const;
@@ -29,7 +29,7 @@ export function DiffTable(props: Props): View {
   const tokens = useMemo(() => tokenizeHunks(hunks, highlight), [hunks, highlight]);
   const anchors = useStore(draft)
     .comments.filter((one) => one.path === path && one.change === change)
-    .map(anchorOf);
+    .map(commentAnchor);
   // Memoized, so that typing a comment does not render the lines again.
   return useMemo(
     () => (
@@ -86,7 +86,7 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
   const open = (side: Side): void => {
     const text = lineText(row[side]!).trim();
     const quote = text.length > QUOTE_CHARS ? `${text.slice(0, QUOTE_CHARS)}…` : text;
-    draft.open({ ...place(side), quote: visible(quote), text: '' });
+    draft.open({ ...place(side), quote: escapeInvisible(quote), text: '' });
   };
   const number = (side: Side): View => {
     const line = row[side]?.number;
@@ -107,7 +107,7 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
     <td class={`diff-code ${tint(side)}`}>{row[side] && drawLine(row[side], side, tokens.get(row[side])!)}</td>
   );
   const editors = SIDES.map((side) => {
-    const anchor = row[side] === null ? '' : anchorOf(place(side));
+    const anchor = row[side] === null ? '' : commentAnchor(place(side));
     return anchors.includes(anchor) && <CommentEditor draft={draft} anchor={anchor} />;
   });
   return [

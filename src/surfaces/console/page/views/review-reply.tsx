@@ -21,12 +21,12 @@ import {
   useAction,
   useData,
   useRef,
-  useRefusal,
+  useMissingRoleReason,
   useState,
   type View,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
-import { anchorOf, type Draft, useDraft } from './review-drafts.ts';
+import { commentAnchor, type Draft, useDraft } from './review-drafts.ts';
 import { type TaskName, taskHref } from './runs-labels.tsx';
 import './review.css';
 
@@ -36,7 +36,7 @@ const OUTCOME_MS = 2000;
 export type OnSent = (task: TaskName, message?: string) => void;
 
 /** Navigates to the page on which the agent's next change will appear. */
-export const follow: OnSent = (task, sent) => navigate(taskHref(task, { tab: 'diff', sent }));
+export const goToTaskDiff: OnSent = (task, sent) => navigate(taskHref(task, { tab: 'diff', sent }));
 
 export function Conversation(props: {
   readonly task: TaskName;
@@ -50,7 +50,7 @@ export function Conversation(props: {
       {written.map(({ by, text, at }) => (
         <div class="review-message">
           <div class="row">
-            <b>{visible(by)}</b>
+            <b>{escapeInvisible(by)}</b>
             {at !== undefined && (
               <span class="dim">
                 <Time at={at} />
@@ -60,7 +60,7 @@ export function Conversation(props: {
           <Markdown text={text} />
         </div>
       ))}
-      {props.isAsked && <ReplyForm task={props.task} label="Your answer" onSent={follow} />}
+      {props.isAsked && <ReplyForm task={props.task} label="Your answer" onSent={goToTaskDiff} />}
     </Panel>
   );
 }
@@ -78,12 +78,12 @@ export function ReplyButton({ task, forComments }: { readonly task: TaskName; re
         </button>
       )}
       {isOpen && (
-        <Dialog title={`Reply to ${visible(task.task)}`} onClose={close}>
+        <Dialog title={`Reply to ${escapeInvisible(task.task)}`} onClose={close}>
           <p>
             The agent continues from its change, within the limits of its {'run' in task ? 'run' : 'fleet'}. A held change is
             withdrawn.
           </p>
-          <ReplyForm task={task} label="Message" onSent={(...sent) => (close(), follow(...sent))}>
+          <ReplyForm task={task} label="Message" onSent={(...sent) => (close(), goToTaskDiff(...sent))}>
             <button type="button" class="button" onClick={close}>
               Close
             </button>
@@ -103,7 +103,7 @@ export function ReplyForm(props: {
   const { task, label, onSent, children } = props;
   const draft = useDraft(task);
   const { text, comments } = useStore(draft);
-  const refusal = useRefusal('operator');
+  const refusal = useMissingRoleReason('operator');
   const { isPending, problem, start } = useAction();
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -126,7 +126,7 @@ export function ReplyForm(props: {
           onInput={(event) => draft.edit({ text: event.currentTarget.value })}
         />
       </label>
-      {comments.map(anchorOf).map((anchor) => (
+      {comments.map(commentAnchor).map((anchor) => (
         <CommentEditor key={anchor} draft={draft} anchor={anchor} withQuote />
       ))}
       {problem !== null && <Failure problem={problem} />}
@@ -158,7 +158,7 @@ async function send(task: TaskName, draft: Draft, onSent: OnSent): Promise<void>
   draft.clear(sent);
   toast(
     <>
-      Sent to <a href={taskHref(next, { sent: message })}>{visible(next.task)}</a>
+      Sent to <a href={taskHref(next, { sent: message })}>{escapeInvisible(next.task)}</a>
     </>,
   );
   onSent(next, message);
@@ -173,7 +173,7 @@ export function CommentEditor({
   readonly anchor: string;
   readonly withQuote?: true;
 }): View | null {
-  const comment = useStore(draft).comments.find((one) => anchorOf(one) === anchor);
+  const comment = useStore(draft).comments.find((one) => commentAnchor(one) === anchor);
   const input = useRef<HTMLTextAreaElement>(null);
   useLayoutEffect(() => {
     if (draft.opened !== anchor) return;
@@ -182,7 +182,7 @@ export function CommentEditor({
   });
   if (comment === undefined) return null;
   const { side, line, quote, text } = comment;
-  const place = `${visible(comment.path)}, ${side === 'before' ? 'removed line' : 'line'} ${line}`;
+  const place = `${escapeInvisible(comment.path)}, ${side === 'before' ? 'removed line' : 'line'} ${line}`;
   return (
     <div class="review-comment">
       <div class="row">
@@ -216,7 +216,7 @@ export function SentNotice({ fleet, id }: { readonly fleet: string; readonly id:
   const failure = data?.error?.message ?? problem?.detail;
   return (
     <Notice tone={failure === undefined ? 'busy' : 'bad'}>
-      {failure === undefined ? 'The fleet has your message, and has not finished it yet.' : visible(failure)}{' '}
+      {failure === undefined ? 'The fleet has your message, and has not finished it yet.' : escapeInvisible(failure)}{' '}
       <a class="button" href={link(path`/fleets/${fleet}/messages/${id}`)}>
         Show its timeline
       </a>

@@ -2,12 +2,12 @@
  * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task, approving or rejecting a held
  * change, and landing the run.
  */
-import { Action, endpoint, Facts, Load, Notice, plural, post, type Schema, useData, type View, whole } from '../ui.ts';
-import { labelOf, ReviewReasons } from './runs-labels.tsx';
+import { Action, endpoint, Facts, Load, Notice, plural, post, type Schema, useData, type View, formatInteger } from '../ui.ts';
+import { stateLabel, ReviewReasons } from './runs-labels.tsx';
 
 type Edited = Schema<'EditedTask'>;
 
-interface OfTask {
+interface TaskProps {
   readonly run: string;
   readonly task: string;
 }
@@ -56,7 +56,7 @@ export function AddTask({ run, phase }: { readonly run: string; readonly phase: 
   );
 }
 
-export function CancelTask({ run, task }: OfTask): View {
+export function CancelTask({ run, task }: TaskProps): View {
   const confirm = {
     title: `Cancel ${task}?`,
     body: 'Its agent is stopped, its change does not land, and the tasks that need it are blocked. This cannot be undone.',
@@ -83,7 +83,7 @@ export function WhatIsApproved({ shown: { change, total, items, added, removed }
   return (
     <>
       <p>
-        The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{whole(added)} −{whole(removed)}) is checked
+        The change <code>{change.slice(0, 12)}</code> ({plural(total, 'file')}, +{formatInteger(added)} −{formatInteger(removed)}) is checked
         again, and lands on the run's branch if it passes. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
@@ -92,7 +92,7 @@ export function WhatIsApproved({ shown: { change, total, items, added, removed }
   );
 }
 
-export function Decide({ run, task, ...reviewed }: OfTask & Reviewed): View {
+export function Decide({ run, task, ...reviewed }: TaskProps & Reviewed): View {
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/runs/{run}/tasks/{task}/${decision}`, { run, task }, { change: reviewed.shown.change, comment });
   const approval = {
@@ -108,7 +108,7 @@ export function Decide({ run, task, ...reviewed }: OfTask & Reviewed): View {
   const approve = async (comment: string): Promise<void> => {
     const { state, detail } = (await decide('approve')(comment)).task;
     if (state !== 'landed')
-      throw new Error(`Your approval was recorded, but ${task} did not land (${labelOf(state)}). ${detail}`);
+      throw new Error(`Your approval was recorded, but ${task} did not land (${stateLabel(state)}). ${detail}`);
   };
   return (
     <>

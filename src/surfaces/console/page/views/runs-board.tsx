@@ -17,10 +17,10 @@ import {
   usePaged,
   useQuery,
   type View,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
-import { badge, labelOf, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
+import { badge, stateLabel, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
 
 type Card = Schema<'BoardCard'>;
 
@@ -47,12 +47,12 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
         <section key={id} class={`board-column tone-${tone}`} aria-label={label}>
           <h2>
             <a href={linkHere({ column: id })}>
-              {label} <span class="dim">{whole(counts[id])}</span>
+              {label} <span class="dim">{formatInteger(counts[id])}</span>
             </a>
           </h2>
           {items.filter(({ column }) => column === id).map((card) => drawCard(card, run === undefined))}
           {only === undefined && counts[id] > CARDS_PER_COLUMN && (
-            <a href={linkHere({ column: id })}>Show all {whole(counts[id])}</a>
+            <a href={linkHere({ column: id })}>Show all {formatInteger(counts[id])}</a>
           )}
         </section>
       ))}
@@ -69,7 +69,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
         )}
       </div>
       {board.data?.unreadable.map((text) => (
-        <Notice tone="bad">{visible(text)}</Notice>
+        <Notice tone="bad">{escapeInvisible(text)}</Notice>
       ))}
       <Load of={board} empty={(only ?? search) === undefined ? empty : <Empty title="No tasks to show" />}>
         {draw}
@@ -84,15 +84,15 @@ function drawCard(
   withRun: boolean,
 ): View {
   const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
-  const isCut = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
+  const isTruncated = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
   return (
     <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
-      <h3>{href === null ? visible(title) : <a href={href}>{visible(title)}</a>}</h3>
-      {detail !== '' && detail !== labelOf(state) && state !== 'landed' && (
-        <p>{visible(isCut ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
+      <h3>{href === null ? escapeInvisible(title) : <a href={href}>{escapeInvisible(title)}</a>}</h3>
+      {detail !== '' && detail !== stateLabel(state) && state !== 'landed' && (
+        <p>{escapeInvisible(isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
       )}
       <div class="row">
-        {landedOn === null ? badge(state) : <Badge tone="ok">landed on {visible(landedOn)}</Badge>}
+        {landedOn === null ? badge(state) : <Badge tone="ok">landed on {escapeInvisible(landedOn)}</Badge>}
         {ticketLink(ticket)}
         {pullRequestLink(pullRequest)}
       </div>

@@ -16,12 +16,12 @@ import {
   useLive,
   type View,
   type ViewProps,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { Diff } from './review-diff.tsx';
-import { Conversation, follow, ReplyButton, SentNotice } from './review-reply.tsx';
+import { Conversation, goToTaskDiff, ReplyButton, SentNotice } from './review-reply.tsx';
 import { type Reviewed, WhatIsApproved } from './runs-actions.tsx';
-import { badge, formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, toneOf } from './runs-labels.tsx';
+import { badge, formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
 
 type Name = Schema<'FleetTaskName'>;
 
@@ -33,12 +33,12 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
   return (
     <>
       <PageHeader
-        title={visible(title)}
+        title={escapeInvisible(title)}
         trail={[['Runs', link('/runs')]]}
         status={state && badge(state)}
         lede={
           <>
-            Task <code>{visible(name.task)}</code> of {name.fleet}/{name.agent}
+            Task <code>{escapeInvisible(name.task)}</code> of {name.fleet}/{name.agent}
           </>
         }
       >
@@ -74,8 +74,8 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
         {pullRequestLink(pullRequest)}
       </div>
     ),
-    Branch: branch && <code>{visible(branch)}</code>,
-    Evidence: visible(task.completion),
+    Branch: branch && <code>{escapeInvisible(branch)}</code>,
+    Evidence: escapeInvisible(task.completion),
     Cost: formatCost(task.cost),
   };
   return (
@@ -88,7 +88,7 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
       ) : (
         state !== 'needs-input' &&
         message !== '' && (
-          <Notice tone={toneOf(state)}>
+          <Notice tone={stateTone(state)}>
             <Markdown text={message} />
           </Notice>
         )
@@ -111,7 +111,7 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
 
 function Approve({ name, ...reviewed }: Reviewed & { readonly name: Name }): View {
   const approve = async (): Promise<void> =>
-    follow(name, (await post(`${ROUTE}/approve`, name, { change: reviewed.shown.change })).id);
-  const confirm = { title: `Approve ${visible(name.task)}?`, body: <WhatIsApproved {...reviewed} /> };
+    goToTaskDiff(name, (await post(`${ROUTE}/approve`, name, { change: reviewed.shown.change })).id);
+  const confirm = { title: `Approve ${escapeInvisible(name.task)}?`, body: <WhatIsApproved {...reviewed} /> };
   return <Action label="Approve…" role="approver" kind="primary" confirm={confirm} run={approve} done="The approval was sent" />;
 }

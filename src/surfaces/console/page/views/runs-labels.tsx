@@ -13,7 +13,7 @@ import {
   Table,
   type Tone,
   type View,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { Exact } from '../components/exact.tsx';
 
@@ -63,9 +63,9 @@ type Verdict = Schema<'CheckVerdict'>;
 /** Identifies the task of a run, or of a fleet's coding agent. */
 export type TaskName = { readonly run: string; readonly task: string } | Schema<'FleetTaskName'>;
 
-export const labelOf = (state: string): string => LABELS[state]?.[0] ?? state;
-export const toneOf = (state: string): Tone => LABELS[state]?.[1] ?? 'busy';
-export const badge = (state: string): View => <Badge tone={toneOf(state)}>{labelOf(state)}</Badge>;
+export const stateLabel = (state: string): string => LABELS[state]?.[0] ?? state;
+export const stateTone = (state: string): Tone => LABELS[state]?.[1] ?? 'busy';
+export const badge = (state: string): View => <Badge tone={stateTone(state)}>{stateLabel(state)}</Badge>;
 export const formatCost = (micros: number | 'unknown'): string => (micros === 'unknown' ? micros : formatDollars(micros / 1e6));
 export const taskLink = (run: string, task: string): string => taskHref({ run, task });
 
@@ -81,14 +81,14 @@ export function pullRequestLink(url: string | null): Content {
 }
 
 export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
-  return ticket !== null && <ExternalLink href={ticket.url}>Ticket {visible(ticket.id)}</ExternalLink>;
+  return ticket !== null && <ExternalLink href={ticket.url}>Ticket {escapeInvisible(ticket.id)}</ExternalLink>;
 }
 
 export function landingBadge({ landed, landedOn }: Pick<Schema<'Run'>, 'landed' | 'landedOn'>): Content {
   return (
     landedOn !== null && (
       <Badge tone="ok">
-        {landedOn.tasks < landed && 'partly '}landed on {visible(landedOn.branch)}
+        {landedOn.tasks < landed && 'partly '}landed on {escapeInvisible(landedOn.branch)}
       </Badge>
     )
   );
@@ -108,7 +108,7 @@ export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'
 
 export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }): View {
   const details = ({ passed, failed, findings, cause }: Verdict): string =>
-    [passed + failed > 0 && `${passed} passed, ${failed} failed`, findings > 0 && plural(findings, 'finding'), visible(cause)]
+    [passed + failed > 0 && `${passed} passed, ${failed} failed`, findings > 0 && plural(findings, 'finding'), escapeInvisible(cause)]
       .filter(Boolean)
       .join('; ');
   const columns: Column<Verdict>[] = [
@@ -118,7 +118,7 @@ export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }):
       kind: 'wide',
       cell: (one: Verdict) => (
         <>
-          <code>{visible(one.check)}</code> <span class="dim">{details(one)}</span>
+          <code>{escapeInvisible(one.check)}</code> <span class="dim">{details(one)}</span>
         </>
       ),
     },

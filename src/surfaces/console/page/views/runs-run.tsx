@@ -24,12 +24,12 @@ import {
   usePaged,
   type View,
   type ViewProps,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
 import { AddTask, Land } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
-import { badge, Checks, formatCost, labelOf, landingBadge, pullRequestLink, taskLink, toneOf } from './runs-labels.tsx';
+import { badge, Checks, formatCost, stateLabel, landingBadge, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
 
 type Run = Schema<'Run'>;
 type Row = Schema<'TaskRow'>;
@@ -59,15 +59,15 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   );
   const body = ({ alerts, states, baseline, pullRequests }: Run): View => {
     const Tasks = tab === 'list' ? TaskList : TaskGraph;
-    const options = Object.entries(states).map(([name, count]) => [name, `${labelOf(name)} (${whole(count)})`] as const);
+    const options = Object.entries(states).map(([name, count]) => [name, `${stateLabel(name)} (${formatInteger(count)})`] as const);
     return (
       <>
         {alerts.map((text) => (
-          <Notice tone="bad">{visible(text)}</Notice>
+          <Notice tone="bad">{escapeInvisible(text)}</Notice>
         ))}
         <NextStep run={run} data={data!} />
         <div class="row">{pullRequests.map(pullRequestLink)}</div>
-        <Stats items={statsOf(data!)} />
+        <Stats items={runStats(data!)} />
         <Tabs label="Tasks" tabs={TABS} current={tab} />
         {tab === 'board' ? (
           <Board run={run} empty={NO_TASKS} />
@@ -120,14 +120,14 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
   if (!hasEnded && held === 0) return null;
   const review = (
     <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
-      Review {held === 1 ? 'the held change' : `${whole(held)} held changes`}
+      Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}
     </a>
   );
   const steps = next.map((command) => (command.startsWith('skein review') ? review : <code>{command}</code>));
   return (
-    <Notice tone={held > 0 ? 'review' : toneOf(phase)}>
+    <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
       <div class="said">
-        {hasEnded && <span>{visible(status)}</span>}
+        {hasEnded && <span>{escapeInvisible(status)}</span>}
         {steps.length > 0 && (
           <span>
             <b>Next: </b>
@@ -139,26 +139,26 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
   );
 }
 
-function statsOf({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
+function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
   const counter = (label: string, column: keyof Run['columns'], tone?: Tone): Stat => ({
     label,
-    value: whole(columns[column]),
+    value: formatInteger(columns[column]),
     href: link(path`/runs/${run}`, { column }),
     tone: columns[column] > 0 ? tone : undefined,
   });
   const against = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
-    { ...counter('Landed', 'done'), ...against(landed, tasks, whole) },
+    { ...counter('Landed', 'done'), ...against(landed, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),
     {
-      label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${whole(cost.unknownAttempts)} unreported)`,
+      label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${formatInteger(cost.unknownAttempts)} unreported)`,
       value: formatCost(cost.spent) + (cost.isEstimate ? ' (estimated)' : ''),
       ...against(cost.spent, cost.limit, formatCost),
     },
-    { label: 'Tokens reported', value: whole(tokens.used), ...against(tokens.used, tokens.limit, whole) },
+    { label: 'Tokens reported', value: formatInteger(tokens.used), ...against(tokens.used, tokens.limit, formatInteger) },
   ];
 }
 
@@ -167,13 +167,13 @@ function TaskGraph({ run, filter }: TasksProps): View {
   const draw = ({ items }: Schema<'GetTaskGraphResponse'>): View => {
     const nodes = items.map(({ id, title, state }) => ({
       id,
-      label: title === undefined ? `${id}: ${labelOf(state)}` : visible(title),
+      label: title === undefined ? `${id}: ${stateLabel(state)}` : escapeInvisible(title),
       lines: [
         <>
-          <span class="toned">{labelOf(state)}</span> · {id}
+          <span class="toned">{stateLabel(state)}</span> · {id}
         </>,
       ],
-      tone: toneOf(state),
+      tone: stateTone(state),
       href: taskLink(run, id),
     }));
     const edges = items.flatMap(({ id, needs }) => needs.map((at) => ({ from: items[at]!.id, to: id })));
@@ -206,8 +206,8 @@ function TaskList({ run, filter }: TasksProps): View {
       kind: 'wide',
       cell: ({ title, detail }: Row) => (
         <>
-          {visible(title)}
-          <div class="dim">{visible(detail)}</div>
+          {escapeInvisible(title)}
+          <div class="dim">{escapeInvisible(detail)}</div>
         </>
       ),
     },

@@ -27,13 +27,13 @@ import {
   useState,
   type View,
   type ViewProps,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { Ansi } from '../components/ansi.tsx';
 import { Diff } from './review-diff.tsx';
 import { Conversation, ReplyButton } from './review-reply.tsx';
 import { CancelTask, Decide } from './runs-actions.tsx';
-import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, toneOf } from './runs-labels.tsx';
+import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, stateTone } from './runs-labels.tsx';
 import { Transcript } from './runs-transcript.tsx';
 
 type Task = Schema<'Task'>;
@@ -66,8 +66,8 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     const shown = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
     return (
       <>
-        <Standing task={task} />
-        <Facts of={factsOf(run, task)} />
+        <TaskStatusNotice task={task} />
+        <Facts of={taskFacts(run, task)} />
         <Conversation task={name} messages={task.messages} isAsked={task.state === 'needs-input'} />
         <div class="columns">
           <Table
@@ -78,7 +78,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
             isCurrent={(one: Attempt) => one === shown}
             empty={<Empty title="No agent has worked on this task" />}
           />
-          {shown && verdictOf(shown)}
+          {shown && renderVerdict(shown)}
         </div>
         {shown && <AttemptView key={`${id} ${shown.attempt}`} run={run} task={task} attempt={shown} />}
       </>
@@ -87,7 +87,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   return (
     <>
       <PageHeader
-        title={visible(data?.title ?? id)}
+        title={escapeInvisible(data?.title ?? id)}
         trail={trail}
         status={data && badge(data.state)}
         lede={
@@ -107,15 +107,15 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   );
 }
 
-function Standing({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
+function TaskStatusNotice({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
   const lines: Content[] =
     state === 'held'
       ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
-      : [visible(standing), visible(detail), next && `Next: ${next}`].filter(Boolean);
-  lines.push(...notes.map((note) => visible(note)));
+      : [escapeInvisible(standing), escapeInvisible(detail), next && `Next: ${next}`].filter(Boolean);
+  lines.push(...notes.map((note) => escapeInvisible(note)));
   if (lines.length === 0) return null;
   return (
-    <Notice tone={toneOf(state)}>
+    <Notice tone={stateTone(state)}>
       <div class="said">
         {lines.map((line) => (
           <div>{line}</div>
@@ -125,7 +125,7 @@ function Standing({ task: { state, detail, needsReview, standing, next, notes } 
   );
 }
 
-function factsOf(
+function taskFacts(
   run: string,
   { text, needs, files, addedBy, cancelledBy, followUp, fleetTask, pullRequest }: Task,
 ): Record<string, Content> {
@@ -143,7 +143,7 @@ function factsOf(
           <a href={taskLink(run, need)}>{need}</a>
         </>
       )),
-    Files: files.length > 0 && <code>{visible(files.join(', '))}</code>,
+    Files: files.length > 0 && <code>{escapeInvisible(files.join(', '))}</code>,
     'Continued in': followUp !== null && <a href={taskLink(run, followUp)}>{followUp}</a>,
     'Task of': fleetTask && (
       <a href={taskHref(fleetTask)}>
@@ -156,13 +156,13 @@ function factsOf(
   };
 }
 
-function verdictOf({ attempt, verdicts, violations, failure, said }: Attempt): View | null {
+function renderVerdict({ attempt, verdicts, violations, failure, said }: Attempt): View | null {
   if (violations.length + verdicts.length === 0 && failure + said === '') return null;
   return (
     <Panel title={`Verdict of attempt ${attempt}`}>
       {violations.map(({ rule, detail }) => (
         <p class="tone-bad runs-text">
-          <b class="toned">{rule}</b> {visible(detail)}
+          <b class="toned">{rule}</b> {escapeInvisible(detail)}
         </p>
       ))}
       {verdicts.length > 0 && <Checks verdicts={verdicts} />}

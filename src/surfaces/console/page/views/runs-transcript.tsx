@@ -3,7 +3,7 @@
  * start.
  */
 import {
-  clock,
+  formatClockTime,
   Empty,
   endpoint,
   Load,
@@ -14,8 +14,8 @@ import {
   usePaged,
   useState,
   type View,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
 import { Ansi } from '../components/ansi.tsx';
 
@@ -40,7 +40,7 @@ export function Transcript(props: {
   const isPartial = data !== undefined && (data.earlier || data.next !== null);
   const log = ({ items }: Schema<'Transcript'>): View => (
     <div class={`code runs-log ${tail ? 'runs-tail' : ''}`} role="group" aria-label="Transcript" tabindex={0}>
-      <div>{items.map(line)}</div>
+      <div>{items.map(renderEvent)}</div>
     </div>
   );
   return (
@@ -62,11 +62,11 @@ export function Transcript(props: {
   );
 }
 
-function line({ at, type, text, tool, input, ok }: Schema<'TranscriptEvent'>): View {
+function renderEvent({ at, type, text, tool, input, ok }: Schema<'TranscriptEvent'>): View {
   const isBad = ok === false || type === 'error' || type === 'denial';
   return (
     <div class="runs-event">
-      <span class="dim">{clock(Date.parse(at))}</span>
+      <span class="dim">{formatClockTime(Date.parse(at))}</span>
       <span class={isBad ? 'tone-bad toned' : 'dim'}>{ok === false ? 'failed' : type}</span>
       {type === 'message' ? (
         <Markdown text={text} />
@@ -79,16 +79,16 @@ function line({ at, type, text, tool, input, ok }: Schema<'TranscriptEvent'>): V
 
 function Output({ tool, text }: { readonly tool: string | undefined; readonly text: string }): View {
   const [isOpen, setOpen] = useState(false);
-  const isCut = !isOpen && tool !== undefined && text.length > 2 * TOOL_CHARS;
+  const isTruncated = !isOpen && tool !== undefined && text.length > 2 * TOOL_CHARS;
   // Truncate at white space, so that no ANSI colour sequence is split.
-  const shown = isCut ? text.slice(0, TOOL_CHARS).replace(/\s\S*$/, '') : text;
+  const shown = isTruncated ? text.slice(0, TOOL_CHARS).replace(/\s\S*$/, '') : text;
   return (
     <span>
-      {tool !== undefined && <b>{visible(tool)} </b>}
+      {tool !== undefined && <b>{escapeInvisible(tool)} </b>}
       <Ansi text={shown} />
-      {isCut && (
+      {isTruncated && (
         <button type="button" class="more" onClick={() => setOpen(true)}>
-          Show more ({whole(text.length - shown.length)} characters left)
+          Show more ({formatInteger(text.length - shown.length)} characters left)
         </button>
       )}
     </span>

@@ -16,8 +16,8 @@ import {
   usePaged,
   type View,
   type ViewProps,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
 import { Board } from './runs-board.tsx';
 import { FleetTaskView } from './runs-fleet-task.tsx';
@@ -61,11 +61,11 @@ function RunList(): View {
   const runs = usePaged(endpoint('/runs'), { pace: 'live' });
   const about = ({ phase, reason, title, tasks }: Row): View => (
     <>
-      {visible(phase === 'unreadable' ? reason : title)}
+      {escapeInvisible(phase === 'unreadable' ? reason : title)}
       {tasks > 1 && (
         <>
           {' '}
-          <span class="dim">and {whole(tasks - 1)} more</span>
+          <span class="dim">and {formatInteger(tasks - 1)} more</span>
         </>
       )}
     </>
@@ -87,7 +87,7 @@ function RunList(): View {
       ),
     },
     { title: 'Tasks', kind: 'wide', cell: about },
-    { title: 'Landed', kind: 'number', cell: ({ landed, tasks }: Row) => `${whole(landed)} of ${whole(tasks)}` },
+    { title: 'Landed', kind: 'number', cell: ({ landed, tasks }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}` },
     { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => <Time at={startedAt} /> },
   ];

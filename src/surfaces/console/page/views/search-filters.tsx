@@ -1,7 +1,7 @@
 /**
  * The filter bar for messages and dead letters. The filters are kept in the URL, under the names of the API's query parameters.
  */
-import { type Content, linkHere, navigate, Search, Select, useQuery, useState, type View, visible } from '../ui.ts';
+import { type Content, linkHere, navigate, Search, Select, useQuery, useState, type View, escapeInvisible } from '../ui.ts';
 import './search.css';
 
 /** The filters without a control of their own, which are shown as removable chips. */
@@ -129,5 +129,5 @@ function isTime(name: string): boolean {
 }
 
 function formatValue(name: string, value: string): string {
-  return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value) ? new Date(Number(value) || value).toLocaleString() : visible(value);
+  return isTime(name) && /^\d{4}-.*Z$|^\d{12,}$/.test(value) ? new Date(Number(value) || value).toLocaleString() : escapeInvisible(value);
 }

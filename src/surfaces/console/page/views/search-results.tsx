@@ -14,7 +14,7 @@ import {
   Table,
   Time,
   type View,
-  visible,
+  escapeInvisible,
 } from '../ui.ts';
 import { badge, messageLink, shortType } from './fleets-parts.tsx';
 import './search.css';
@@ -64,7 +64,7 @@ function messageCell({ id, name, type }: Row): View {
     <span class="search-message">
       <span title={type}>{shortType(type)}</span>{' '}
       <span class="mono dim search-value" title={id}>
-        {name === null ? `${id.slice(0, 6)}…${id.slice(-6)}` : visible(name)}
+        {name === null ? `${id.slice(0, 6)}…${id.slice(-6)}` : escapeInvisible(name)}
       </span>
     </span>
   );
@@ -73,7 +73,7 @@ function messageCell({ id, name, type }: Row): View {
 function userCell({ fleet, user }: Row): View | null {
   return user === null || fleet === null ? null : (
     <a class="search-value" href={userLink(fleet, user)}>
-      {visible(user)}
+      {escapeInvisible(user)}
     </a>
   );
 }
@@ -81,7 +81,7 @@ function userCell({ fleet, user }: Row): View | null {
 function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null {
   const chip = (name: string, value: string, filter: Readonly<Record<string, string>>): View => (
     <a class="search-chip" href={linkHere(filter)}>
-      <span class="dim">{name}</span> {visible(value)}
+      <span class="dim">{name}</span> {escapeInvisible(value)}
     </a>
   );
   const own = Object.entries(attributes).map(([name, value]) => chip(name, String(value), { attribute: `${name}=${value}` }));
@@ -106,7 +106,7 @@ function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null
 function errorCell({ error, step, state }: Row): View | null {
   return error === null ? null : (
     <span class={state === 'completed' ? 'dim' : undefined}>
-      {step !== null && !error.includes(step) && <b>{visible(step)}: </b>}
+      {step !== null && !error.includes(step) && <b>{escapeInvisible(step)}: </b>}
       <Clipped text={error} chars={160} />
     </span>
   );

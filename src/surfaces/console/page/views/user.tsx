@@ -17,8 +17,8 @@ import {
   useState,
   type View,
   type ViewProps,
-  visible,
-  whole,
+  escapeInvisible,
+  formatInteger,
 } from '../ui.ts';
 import { DeadLetterGroups } from './dead-letters.tsx';
 import { notices, whyUnreachable } from './fleets-parts.tsx';
@@ -50,7 +50,7 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
       <Panel title={title}>
         {notices(data.unreached)}
         <Facts
-          of={{ Messages: whole(data.messages.length), States: whole(data.states.length), Memories: whole(data.memories.length) }}
+          of={{ Messages: formatInteger(data.messages.length), States: formatInteger(data.states.length), Memories: formatInteger(data.memories.length) }}
         />
       </Panel>,
     );
@@ -62,7 +62,7 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
   const body = (
     <>
       <p>
-        This cancels the open messages of <b>{visible(user)}</b> in {fleet}, and erases their memories, messages, steps, state,
+        This cancels the open messages of <b>{escapeInvisible(user)}</b> in {fleet}, and erases their memories, messages, steps, state,
         outputs and dead letters, also from the history. It cannot be undone. Other fleets are not changed.
       </p>
       <label class="field">
@@ -73,7 +73,7 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
   );
   return (
     <>
-      <PageHeader title="User" trail={trailTo(fleet)} status={<span class="user-id">{visible(user)}</span>}>
+      <PageHeader title="User" trail={trailTo(fleet)} status={<span class="user-id">{escapeInvisible(user)}</span>}>
         <Action label="Export" role="operator" disabled={disabled} run={exportData} />
         <Action
           label="Erase…"
@@ -105,11 +105,11 @@ function ErasureReport({ erasure }: { readonly erasure: Schema<'ForgetUserRespon
       ))}
       <Facts
         of={{
-          'Messages and dead letters': whole(messages),
-          Memories: whole(memories),
-          'Stored records': whole(records),
-          'Journal parts': whole(journaled),
-          'Ledger entries': whole(entries),
+          'Messages and dead letters': formatInteger(messages),
+          Memories: formatInteger(memories),
+          'Stored records': formatInteger(records),
+          'Journal parts': formatInteger(journaled),
+          'Ledger entries': formatInteger(entries),
           'No erasure reaches': outOfReach.length > 0 && outOfReach.map((text) => <div>{text}</div>),
         }}
       />

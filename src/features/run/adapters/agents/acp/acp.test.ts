@@ -5,9 +5,9 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import * as acp from '@agentclientprotocol/sdk';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type AcpJob, acpPresetName, acpProgram, parseAcpCommand } from './agent.ts';
-import { knownAgent } from './known-agents.ts';
-import { decide } from './permissions.ts';
+import { type AcpJob, acpPresetName, acpClientCommand, parseAcpCommand } from './agent.ts';
+import { findKnownAgent } from './known-agents.ts';
+import { decidePermission } from './permissions.ts';
 import { AcpSession } from './session.ts';
 import type { AcpLine } from './updates.ts';
 
@@ -69,7 +69,7 @@ async function converse(
     { ...JOB, ...job },
     {
       confines: { workspace: import.meta.dirname, temp: undefined, isSandboxed: false },
-      known: knownAgent([program]),
+      known: findKnownAgent([program]),
       env,
       print: (line) => lines.push(line),
       warn: (text) => warnings.push(text),
@@ -173,7 +173,7 @@ describe('a permission request', () => {
     const allowed = (kind: acp.ToolKind, path?: string) =>
       [false, true].map((isSandboxed) => {
         const call = { toolCallId: '1', kind, locations: path === undefined ? [] : [{ path }] };
-        return decide(call, OPTIONS, { workspace, temp: join(top, 'temp'), isSandboxed }).denial === null;
+        return decidePermission(call, OPTIONS, { workspace, temp: join(top, 'temp'), isSandboxed }).denial === null;
       });
     for (const path of ['a.js', '..a', join(workspace, 'new/folder/a.js'), join(top, 'temp/a')])
       expect([path, allowed('edit', path)]).toEqual([path, [true, true]]);
@@ -211,7 +211,7 @@ describe('an ACP command', () => {
     ['echo "usage: agent --acp"; exit 2', 60_000, 'sh exited with code 2 before its turn ended'],
     ['cat > /dev/null', 200, "did not answer ACP's initialize request"],
   ])('fails with the cause when `%s` is no ACP agent', async (line, timeoutMs, why) => {
-    const [node, ...args] = acpProgram(['sh', '-c', line]);
+    const [node, ...args] = acpClientCommand(['sh', '-c', line]);
     const client = spawn(node!, args, { stdio: ['pipe', 'pipe', 'ignore'] });
     const exited = new Promise((resolve) => client.on('exit', resolve));
     client.stdin.end(JSON.stringify({ ...JOB, timeoutMs }));

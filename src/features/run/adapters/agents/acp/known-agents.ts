@@ -53,7 +53,7 @@ const KNOWN = new Map([
 const LAUNCHER = /^(?:env|npx|bunx|pnpm|yarn|dlx|-.*|\w+=.*)$/s;
 
 /** Looks up the agent that `argv` starts, also behind a launcher, as in `npx -y @google/gemini-cli@latest --acp`. */
-export function knownAgent(argv: readonly string[]): KnownAgent | undefined {
+export function findKnownAgent(argv: readonly string[]): KnownAgent | undefined {
   const program = argv.find((word) => !LAUNCHER.test(word) && !LAUNCHER.test(basename(word))) ?? '';
   return KNOWN.get(basename(program).replace(/@.*/, ''));
 }

@@ -10,8 +10,8 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
 import { ndJsonStream } from '@agentclientprotocol/sdk';
 import type { AcpJob } from './agent.ts';
-import { knownAgent } from './known-agents.ts';
-import { AcpSession, type Ending } from './session.ts';
+import { findKnownAgent } from './known-agents.ts';
+import { AcpSession, type SessionOutcome } from './session.ts';
 import type { AcpLine } from './updates.ts';
 
 const CANCEL_MS = 1_000; // time for a cancelled agent to report its usage before the runtime kills both processes
@@ -19,7 +19,7 @@ const EXIT_MS = 2_000; // time for the agent to save its session
 
 const job = JSON.parse(await text(process.stdin)) as AcpJob;
 const [program = '', ...args] = process.argv.slice(2);
-const known = knownAgent([program, ...args]);
+const known = findKnownAgent([program, ...args]);
 const isSandboxed = job.sandbox === 'full';
 const print = (line: AcpLine): void => void process.stdout.write(`${JSON.stringify(line)}\n`);
 const warn = (line: string): void => void process.stderr.write(`${line}\n`);
@@ -44,9 +44,9 @@ async function* messages(): AsyncGenerator<Uint8Array> {
 const confines = { workspace: process.cwd(), temp: process.env.TMPDIR, isSandboxed };
 const stream = ndJsonStream(Writable.toWeb(child.stdin), ReadableStream.from(messages()));
 const session = new AcpSession(stream, job, { confines, known, env, print, warn });
-const failed = (why: string): Ending => ({ ok: false, why });
+const failed = (why: string): SessionOutcome => ({ ok: false, why });
 
-const cancelled = new Promise<Ending>((resolve) => {
+const cancelled = new Promise<SessionOutcome>((resolve) => {
   for (const signal of ['SIGTERM', 'SIGINT'])
     process.on(signal, () => {
       session.cancel();

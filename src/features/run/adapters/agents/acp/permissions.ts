@@ -6,14 +6,14 @@ import { lstatSync, realpathSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, sep } from 'node:path';
 import type { PermissionOption, RequestPermissionOutcome, ToolCallUpdate } from '@agentclientprotocol/sdk';
 
-export interface Confines {
+export interface PermissionScope {
   readonly workspace: string;
   /** The attempt's own temporary directory. */
   readonly temp: string | undefined;
   readonly isSandboxed: boolean;
 }
 
-export interface Decision {
+export interface PermissionDecision {
   readonly outcome: RequestPermissionOutcome;
   /** Why the request was denied, or null if it was allowed. */
   readonly denial: string | null;
@@ -23,9 +23,9 @@ export interface Decision {
  * Allows or denies one tool call. An "always allow" option, which the agent would remember, is chosen only in the full sandbox
  * and only if there is no "allow once" option.
  */
-export function decide(call: ToolCallUpdate, options: readonly PermissionOption[], confines: Confines): Decision {
+export function decidePermission(call: ToolCallUpdate, options: readonly PermissionOption[], confines: PermissionScope): PermissionDecision {
   const option = (kind: PermissionOption['kind']): PermissionOption | undefined => options.find((each) => each.kind === kind);
-  const objection = objectionTo(call, confines);
+  const objection = denialReason(call, confines);
   const allow = option('allow_once') ?? (confines.isSandboxed ? option('allow_always') : undefined);
   if (objection === null && allow !== undefined)
     return { outcome: { outcome: 'selected', optionId: allow.optionId }, denial: null };
@@ -36,20 +36,20 @@ export function decide(call: ToolCallUpdate, options: readonly PermissionOption[
   };
 }
 
-function objectionTo(call: ToolCallUpdate, { workspace, temp, isSandboxed }: Confines): string | null {
+function denialReason(call: ToolCallUpdate, { workspace, temp, isSandboxed }: PermissionScope): string | null {
   const { kind } = call;
   if (kind === 'think') return null;
   const writes = kind === 'edit' || kind === 'delete' || kind === 'move';
   if (isSandboxed && !writes) return null;
   if (kind === 'execute') return 'shell commands need the full sandbox';
   if (!writes && kind !== 'read' && kind !== 'search') return 'this tool needs the full sandbox';
-  const paths = pathsOf(call);
+  const paths = requestedPaths(call);
   if (paths.length === 0 && !isSandboxed) return 'the request names no file, so it needs the full sandbox';
   for (const path of paths) {
     // The path is deliberately not normalised, because `link/..` is the parent of the link's target.
     const real = realPath(isAbsolute(path) ? path : `${workspace}${sep}${path}`);
-    const inside = partsBelow(workspace, real);
-    if (inside === null && (temp === undefined || partsBelow(temp, real) === null)) return `${path} is outside the workspace`;
+    const inside = relativeSegments(workspace, real);
+    if (inside === null && (temp === undefined || relativeSegments(temp, real) === null)) return `${path} is outside the workspace`;
     // Writing to `.git` would let the agent run programs through git's configuration and hooks.
     if (writes && inside?.some((part) => part.toLowerCase() === '.git') === true) return `${path} belongs to git`;
   }
@@ -58,7 +58,7 @@ function objectionTo(call: ToolCallUpdate, { workspace, temp, isSandboxed }: Con
 
 const PATH_ARGUMENTS = new Set(['path', 'file_path', 'filePath', 'filepath', 'source', 'destination']);
 
-function pathsOf({ locations, content, rawInput }: ToolCallUpdate): string[] {
+function requestedPaths({ locations, content, rawInput }: ToolCallUpdate): string[] {
   const named = Object.entries(rawInput ?? {}).filter(([name]) => PATH_ARGUMENTS.has(name));
   return [
     ...(locations ?? []).map(({ path }) => path),
@@ -81,7 +81,7 @@ function realPath(path: string): string | null {
 }
 
 /** Returns the segments of the resolved path `real` relative to `folder`, or null if it is outside that folder. */
-function partsBelow(folder: string, real: string | null): string[] | null {
+function relativeSegments(folder: string, real: string | null): string[] | null {
   const top = realPath(folder);
   const parts = top === null || real === null ? null : relative(top, real).split(sep);
   return parts?.[0] === '..' ? null : parts;

@@ -6,13 +6,13 @@ import { setTimeout as wait } from 'node:timers/promises';
 import * as acp from '@agentclientprotocol/sdk';
 import type { AcpJob } from './agent.ts';
 import type { KnownAgent } from './known-agents.ts';
-import { type Confines, decide } from './permissions.ts';
+import { type PermissionScope, decidePermission } from './permissions.ts';
 import { type AcpLine, UpdatePrinter } from './updates.ts';
 
-export type Ending = Omit<Extract<AcpLine, { type: 'end' }>, 'type'>;
+export type SessionOutcome = Omit<Extract<AcpLine, { type: 'end' }>, 'type'>;
 
-export interface Surroundings {
-  readonly confines: Confines;
+export interface SessionEnvironment {
+  readonly confines: PermissionScope;
   readonly known: KnownAgent | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly print: (line: AcpLine) => void;
@@ -34,7 +34,7 @@ const STOP_REASONS: Readonly<Record<string, string>> = {
 
 export class AcpSession {
   readonly #job: AcpJob;
-  readonly #around: Surroundings;
+  readonly #environment: SessionEnvironment;
   readonly #printer: UpdatePrinter;
   readonly #agent: acp.ClientContext;
   #id: string | null = null;
@@ -46,19 +46,19 @@ export class AcpSession {
   #cost: number | null = null;
   #tokens: number | null = null;
 
-  constructor(stream: acp.Stream, job: AcpJob, around: Surroundings) {
+  constructor(stream: acp.Stream, job: AcpJob, environment: SessionEnvironment) {
     this.#job = job;
-    this.#around = around;
-    this.#printer = new UpdatePrinter(around.print);
+    this.#environment = environment;
+    this.#printer = new UpdatePrinter(environment.print);
     this.#agent = acp
       .client({ name: 'skein' })
       .onNotification('session/update', ({ params }) => this.#update(params.update))
-      .onRequest('session/request_permission', ({ params }) => ({ outcome: this.#permit(params) }))
-      .connect({ ...stream, readable: stream.readable.pipeThrough(keepingCost()) }).agent;
+      .onRequest('session/request_permission', ({ params }) => ({ outcome: this.#answerPermission(params) }))
+      .connect({ ...stream, readable: stream.readable.pipeThrough(preserveUsageUpdates()) }).agent;
   }
 
   /** Runs the attempt. An error reported by the agent resolves to a failed result. Rejects only if the connection is lost. */
-  async run(): Promise<Ending> {
+  async run(): Promise<SessionOutcome> {
     try {
       const initialized = await this.#initialize();
       if (typeof initialized === 'string') return { ok: false, why: initialized };
@@ -72,7 +72,7 @@ export class AcpSession {
       await this.#chooseMode(modes);
       return await this.#prompt();
     } catch (error) {
-      if (error instanceof acp.RequestError) return endingOf(error);
+      if (error instanceof acp.RequestError) return outcomeFromError(error);
       throw error;
     } finally {
       this.#printer.end();
@@ -100,28 +100,28 @@ export class AcpSession {
   }
 
   async #open({ agentCapabilities }: acp.InitializeResponse): Promise<acp.SessionModeState | null> {
-    const { env, confines } = this.#around;
+    const { env, confines } = this.#environment;
     // Offer the memory MCP server only in the full sandbox. Elsewhere, requests to use its tools would be denied.
     const command = confines.isSandboxed ? env['SKEIN_MCP_COMMAND'] : undefined;
     const mcpServers = command === undefined ? [] : [{ name: 'skein-memory', command, args: [], env: [] }];
-    const place = { cwd: confines.workspace, mcpServers };
+    const sessionParams = { cwd: confines.workspace, mcpServers };
     const [, sessionId, cost] = /^(.+)@(\d+)$/s.exec(this.#job.session ?? '') ?? [];
     const resumes = (agentCapabilities?.sessionCapabilities?.resume ?? null) !== null;
     const method = agentCapabilities?.loadSession === true ? 'session/load' : resumes ? 'session/resume' : null;
-    if (sessionId !== undefined && method === null) this.#around.warn('the agent cannot load sessions; starting a new one');
+    if (sessionId !== undefined && method === null) this.#environment.warn('the agent cannot load sessions; starting a new one');
     if (sessionId !== undefined && method !== null) {
       try {
-        const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, { ...place, sessionId });
+        const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, { ...sessionParams, sessionId });
         this.#id = sessionId;
-        if (this.#around.known?.hasCostPerProcess !== true) this.#costBefore = Number(cost);
+        if (this.#environment.known?.hasCostPerProcess !== true) this.#costBefore = Number(cost);
         await this.#awaitReplay();
         return loaded?.modes ?? null;
       } catch (error) {
         if (!(error instanceof acp.RequestError) || isAuthRequired(error)) throw error;
-        this.#around.warn(`the previous session could not be loaded (${endingOf(error).why}); starting a new one`);
+        this.#environment.warn(`the previous session could not be loaded (${outcomeFromError(error).why}); starting a new one`);
       }
     }
-    const created = await this.#agent.request<acp.NewSessionResponse>('session/new', place);
+    const created = await this.#agent.request<acp.NewSessionResponse>('session/new', sessionParams);
     this.#id = created.sessionId;
     return created.modes ?? null;
   }
@@ -137,21 +137,21 @@ export class AcpSession {
 
   /** Finds a non-interactive authentication method: one whose id, such as `openai-api-key`, matches a variable that is set. */
   #keyMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
-    if (this.#around.known?.skipsAuthenticate === true) return undefined;
+    if (this.#environment.known?.skipsAuthenticate === true) return undefined;
     return methods.find((method) => {
       const variable = method.id.toUpperCase().replaceAll('-', '_');
       const isInteractive = 'type' in method && method.type === 'terminal';
-      return !isInteractive && /_(?:KEY|TOKEN)$/.test(variable) && (this.#around.env[variable] ?? '') !== '';
+      return !isInteractive && /_(?:KEY|TOKEN)$/.test(variable) && (this.#environment.env[variable] ?? '') !== '';
     });
   }
 
   async #chooseMode(modes: acp.SessionModeState | null): Promise<void> {
-    const modeId = this.#around.confines.isSandboxed ? this.#around.known?.sandboxedMode : undefined;
+    const modeId = this.#environment.confines.isSandboxed ? this.#environment.known?.sandboxedMode : undefined;
     if (modeId !== undefined && modes?.availableModes.some(({ id }) => id === modeId) === true)
       await this.#agent.request('session/set_mode', { sessionId: this.#id!, modeId });
   }
 
-  async #prompt(): Promise<Ending> {
+  async #prompt(): Promise<SessionOutcome> {
     if (this.#isCancelled) return { ok: false, why: 'cancelled before the prompt was sent' };
     this.#isPrompted = true;
     const prompt = [{ type: 'text' as const, text: this.#job.prompt }];
@@ -159,7 +159,7 @@ export class AcpSession {
     await wait(0); // let updates that arrived just before the response be handled first
     // Token usage is not yet a stable part of the protocol.
     const tokens = (response as { usage?: { totalTokens?: unknown } | null }).usage?.totalTokens;
-    if (typeof tokens === 'number' && this.#around.known?.hasPartialTokens !== true) this.#tokens = tokens;
+    if (typeof tokens === 'number' && this.#environment.known?.hasPartialTokens !== true) this.#tokens = tokens;
     this.#printUsage();
     const { stopReason } = response;
     return { ok: stopReason === 'end_turn', why: STOP_REASONS[stopReason] ?? `the agent stopped: ${stopReason}` };
@@ -177,9 +177,9 @@ export class AcpSession {
     this.#printUsage();
   }
 
-  #permit({ toolCall, options }: acp.RequestPermissionRequest): acp.RequestPermissionOutcome {
+  #answerPermission({ toolCall, options }: acp.RequestPermissionRequest): acp.RequestPermissionOutcome {
     if (this.#isCancelled) return { outcome: 'cancelled' };
-    const { outcome, denial } = decide(this.#printer.requested(toolCall), options, this.#around.confines);
+    const { outcome, denial } = decidePermission(this.#printer.requested(toolCall), options, this.#environment.confines);
     if (denial !== null) this.#printer.denied(toolCall, denial);
     return outcome;
   }
@@ -189,19 +189,19 @@ export class AcpSession {
    * charged.
    */
   #printSession(): void {
-    this.#around.print({ type: 'session', session: `${this.#id}@${this.#cost ?? this.#costBefore}` });
+    this.#environment.print({ type: 'session', session: `${this.#id}@${this.#cost ?? this.#costBefore}` });
   }
 
   #printUsage(): void {
     const costMicros = this.#cost === null ? null : this.#cost - this.#costBefore;
-    this.#around.print({ type: 'usage', tokens: this.#tokens, costMicros });
+    this.#environment.print({ type: 'usage', tokens: this.#tokens, costMicros });
   }
 }
 
 /**
  * Sets a dummy context size on usage updates. Some gateways report null, and the SDK would then drop the update with its cost.
  */
-function keepingCost(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
+function preserveUsageUpdates(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
   return new TransformStream({
     transform(message, controller) {
       const { update } = ('params' in message ? (message.params ?? {}) : {}) as { update?: Record<string, unknown> | null };
@@ -215,7 +215,7 @@ function isAuthRequired(error: unknown): boolean {
   return error instanceof acp.RequestError && error.code === AUTH_REQUIRED;
 }
 
-function endingOf({ code, message, data }: acp.RequestError): Ending {
+function outcomeFromError({ code, message, data }: acp.RequestError): SessionOutcome {
   const fields = (data ?? {}) as { details?: unknown; message?: unknown };
   const detail = [data, fields.details, fields.message].find((each) => typeof each === 'string') ?? '';
   const why = message.includes(detail) ? message : `${message}: ${detail}`;

@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import { type ControlAnswer, type ControlRequest, serveControl } from '../../../../../runtime/embedded/control/server.ts';
-import { presetBehind } from '../presets/preset-table.ts';
+import { presetForAgent } from '../presets/preset-table.ts';
 
 /** A memory as an agent receives it. */
 export interface MemoryNote {
@@ -79,8 +79,8 @@ export function memoriesText(memories: readonly MemoryNote[]): string {
 export function mcpNotes(agents: readonly work.AgentSpec[]): string[] {
   const usesMcp = (agent: work.AgentSpec): boolean =>
     agent.kind === 'acp' ||
-    presetBehind(agent)?.mcpExtension !== undefined ||
-    presetBehind(agent)?.options.some(({ when }) => when?.startsWith('$SKEIN_MCP_')) === true;
+    presetForAgent(agent)?.mcpExtension !== undefined ||
+    presetForAgent(agent)?.options.some(({ when }) => when?.startsWith('$SKEIN_MCP_')) === true;
   return process.env['SKEIN_AGENT_MEMORY'] === 'off' || !agents.some(usesMcp) || hasMcpServer()
     ? []
     : ['agents get no tools to recall and propose memories without: npm install @modelcontextprotocol/server@2'];

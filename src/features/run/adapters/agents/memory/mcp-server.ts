@@ -18,8 +18,8 @@ export async function serveMemoryTools(socket: string): Promise<{ close(): Promi
     for (const { name, description, input } of MEMORY_TOOLS) {
       const inputSchema = fromJsonSchema(input as Parameters<typeof fromJsonSchema>[0]);
       const annotations = { readOnlyHint: name === 'recall', destructiveHint: false, openWorldHint: false };
-      server.registerTool(name, { description, inputSchema, annotations }, async (given) => {
-        const { ok, text } = await callMemoryTool(socket, name, given);
+      server.registerTool(name, { description, inputSchema, annotations }, async (args) => {
+        const { ok, text } = await callMemoryTool(socket, name, args);
         return { content: [{ type: 'text', text }], isError: !ok };
       });
     }

@@ -1,11 +1,11 @@
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { resolveAgent } from '../presets/presets.ts';
-import { argvOf, chooseModel, modelOf, NO_WISH, type ModelWish } from './choice.ts';
+import { modelToArgv, chooseModel, parseModelArgv, DEFAULT_MODEL_OPTIONS, type ModelOptions } from './choice.ts';
 
 const cwd = import.meta.dirname;
-const choose = (spec: string, wish: Partial<ModelWish> = {}, env: Record<string, string> = {}): ReturnType<typeof chooseModel> =>
-  chooseModel('m', spec, { ...NO_WISH, ...wish }, { cwd, env });
+const choose = (spec: string, wish: Partial<ModelOptions> = {}, env: Record<string, string> = {}): ReturnType<typeof chooseModel> =>
+  chooseModel('m', spec, { ...DEFAULT_MODEL_OPTIONS, ...wish }, { cwd, env });
 const baseUrl = 'http://127.0.0.1:8080/v1';
 
 describe('a model that is asked for', () => {
@@ -22,7 +22,7 @@ describe('a model that is asked for', () => {
       fc.property(wish, fc.constantFrom('qwen3', 'a/b-c:free', '--steps'), (wanted, name) => {
         const chosen = choose(`model:openai-compatible/${name}`, wanted, { K: 'x' });
         if (!chosen.ok) throw new Error(chosen.what);
-        expect(modelOf(argvOf(chosen.model))).toEqual(chosen.model);
+        expect(parseModelArgv(modelToArgv(chosen.model))).toEqual(chosen.model);
       }),
     );
   });
@@ -37,7 +37,7 @@ describe('a model that is asked for', () => {
         passEnv: [],
         timeoutMs: null,
         attemptPrice: null,
-        model: { ...NO_WISH, baseUrl },
+        model: { ...DEFAULT_MODEL_OPTIONS, baseUrl },
       },
       { cwd, path: '', env },
     );

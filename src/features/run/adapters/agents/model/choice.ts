@@ -36,7 +36,7 @@ export interface ContextSettings {
 }
 
 /** The user's settings for a model agent. A null field selects the default. */
-export interface ModelWish {
+export interface ModelOptions {
   readonly baseUrl: string | null;
   readonly apiKeyEnv: string | null;
   readonly price: TokenPrice | null;
@@ -61,24 +61,24 @@ export interface Model {
   readonly context?: Partial<ContextSettings>;
 }
 
-export const NO_WISH: ModelWish = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
+export const DEFAULT_MODEL_OPTIONS: ModelOptions = { baseUrl: null, apiKeyEnv: null, price: null, steps: null, tokens: null };
 /** The generic provider for any OpenAI-compatible endpoint. */
-export const COMPATIBLE = 'openai-compatible';
+export const OPENAI_COMPATIBLE = 'openai-compatible';
 const SDK = { name: 'ai', major: 7 } as const;
-const STEPS = 60; // published agents finish well-specified tasks on one or two files within 40 responses
-const TOKENS = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
+const DEFAULT_STEPS_MAX = 60; // published agents finish well-specified tasks on one or two files within 40 responses
+const DEFAULT_TOKENS_MAX = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
 // By default the repository map is no larger than one tool result.
-const CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
+const DEFAULT_CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
 
 /** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */
-const USUAL_KEYS: Readonly<Record<string, string>> = {
+const KEY_VARIABLES: Readonly<Record<string, string>> = {
   google: 'GOOGLE_GENERATIVE_AI_API_KEY',
   togetherai: 'TOGETHER_API_KEY',
   gateway: 'AI_GATEWAY_API_KEY',
 };
 
-export type ModelAnswer =
+export type ModelResolution =
   | { readonly ok: true; readonly model: Model }
   | { readonly ok: false; readonly kind: 'unknown' | 'missing'; readonly what: string; readonly next: string };
 
@@ -86,16 +86,16 @@ export type ModelAnswer =
 export function chooseModel(
   agent: string,
   spec: string,
-  wish: ModelWish,
+  options: ModelOptions,
   from: { readonly cwd: string; readonly env: Readonly<Record<string, string | undefined>> },
-): ModelAnswer {
-  const unknown = (what: string, next: string): ModelAnswer => ({
+): ModelResolution {
+  const unknown = (what: string, next: string): ModelResolution => ({
     ok: false,
     kind: 'unknown',
     what: `agent ${agent}: ${what}`,
     next,
   });
-  const missing = (what: string, next: string): ModelAnswer => ({
+  const missing = (what: string, next: string): ModelResolution => ({
     ok: false,
     kind: 'missing',
     what: `agent ${agent}: ${what}`,
@@ -108,10 +108,10 @@ export function chooseModel(
       'write --agent model:<provider>/<name>, for example model:openai-compatible/qwen3',
     );
   let url: URL | null = null;
-  if (wish.baseUrl !== null) {
-    url = URL.parse(wish.baseUrl);
+  if (options.baseUrl !== null) {
+    url = URL.parse(options.baseUrl);
     if (url === null || !['http:', 'https:'].includes(url.protocol))
-      return unknown(`"${wish.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
+      return unknown(`"${options.baseUrl}" is not a valid endpoint URL`, 'write it as https://host/v1');
     // The URL is printed and stored in the ledger, so it must not contain credentials.
     if (url.username !== '' || url.password !== '' || url.search !== '')
       return unknown(
@@ -119,19 +119,19 @@ export function chooseModel(
         'put the key into a variable and name it: apiKeyEnv: MY_KEY',
       );
   }
-  if (provider === COMPATIBLE && url === null)
+  if (provider === OPENAI_COMPATIBLE && url === null)
     return missing('no endpoint is configured', 'set SKEIN_MODEL_BASE_URL=https://host/v1, or baseUrl: in skein.yaml');
 
-  const absent = [SDK.name, packageOf(provider)].filter((each) => findPackage(each, from.cwd) === null);
-  const install = `npm install ai@${SDK.major} ${packageOf(provider)}`;
+  const absent = [SDK.name, providerPackageName(provider)].filter((each) => findPackage(each, from.cwd) === null);
+  const install = `npm install ai@${SDK.major} ${providerPackageName(provider)}`;
   if (absent.length > 0) return missing(`${absent.join(' and ')} ${absent.length > 1 ? 'are' : 'is'} not installed`, install);
   const { version } = findPackage(SDK.name, from.cwd)!;
   if (Number.parseInt(version, 10) !== SDK.major) return missing(`it needs ai ${SDK.major} and found ${version}`, install);
 
-  const keyFrom = wish.apiKeyEnv ?? USUAL_KEYS[provider] ?? `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
+  const keyFrom = options.apiKeyEnv ?? KEY_VARIABLES[provider] ?? `${provider.toUpperCase().replaceAll('-', '_')}_API_KEY`;
   const hasKey = (from.env[keyFrom] ?? '') !== '';
   // Self-hosted endpoints often need no key, but a variable that the user named explicitly must be set.
-  if (!hasKey && (provider !== COMPATIBLE || wish.apiKeyEnv !== null))
+  if (!hasKey && (provider !== OPENAI_COMPATIBLE || options.apiKeyEnv !== null))
     return missing(
       `its key is missing: ${keyFrom} is not set`,
       `export ${keyFrom}=..., or name another variable: apiKeyEnv in skein.yaml`,
@@ -141,24 +141,24 @@ export function chooseModel(
     model: {
       provider,
       name,
-      baseUrl: wish.baseUrl,
+      baseUrl: options.baseUrl,
       keyFrom: hasKey ? keyFrom : '',
-      stepsMax: wish.steps ?? STEPS,
-      tokensMax: wish.tokens ?? TOKENS,
-      price: wish.price,
-      ...(wish.context === undefined ? {} : { context: wish.context }),
+      stepsMax: options.steps ?? DEFAULT_STEPS_MAX,
+      tokensMax: options.tokens ?? DEFAULT_TOKENS_MAX,
+      price: options.price,
+      ...(options.context === undefined ? {} : { context: options.context }),
     },
   };
 }
 
-export function contextOf({ context = {} }: Pick<Model, 'context'>): ContextSettings {
-  const { share = CONTEXT.share, prune = CONTEXT.prune, cache = CONTEXT.cache, window = CONTEXT.window } = context;
+export function resolveContextSettings({ context = {} }: Pick<Model, 'context'>): ContextSettings {
+  const { share = DEFAULT_CONTEXT.share, prune = DEFAULT_CONTEXT.prune, cache = DEFAULT_CONTEXT.cache, window = DEFAULT_CONTEXT.window } = context;
   // At about four characters per token, this caps the default map at a quarter of the window.
-  return { map: context.map ?? Math.min(CONTEXT.map, window), share, prune, cache, window };
+  return { map: context.map ?? Math.min(DEFAULT_CONTEXT.map, window), share, prune, cache, window };
 }
 
 /** Encodes a model configuration as the `argv` of an agent spec. */
-export function argvOf(model: Model): string[] {
+export function modelToArgv(model: Model): string[] {
   return [
     'model',
     `${model.provider}/${model.name}`,
@@ -175,8 +175,8 @@ export function argvOf(model: Model): string[] {
   ];
 }
 
-/** The inverse of `argvOf`. Returns null if `argv` does not describe a model. */
-export function modelOf(argv: readonly string[]): Model | null {
+/** The inverse of `modelToArgv`. Returns null if `argv` does not describe a model. */
+export function parseModelArgv(argv: readonly string[]): Model | null {
   const [, provider, name] = /^([a-z0-9-]+)\/(.+)$/.exec(argv[1] ?? '') ?? [];
   if (argv[0] !== 'model' || provider === undefined || name === undefined) return null;
   const option = (flag: string): string | null => {
@@ -204,7 +204,7 @@ export function modelOf(argv: readonly string[]): Model | null {
 
 /** Describes a model agent in one line for the plan, which is shown before any money is spent. Returns null for other agents. */
 export function modelNote(agent: work.AgentSpec): string | null {
-  const model = agent.kind === 'model' ? modelOf(agent.argv) : null;
+  const model = agent.kind === 'model' ? parseModelArgv(agent.argv) : null;
   if (model === null) return null;
   const usd = (micros: number): string => `$${micros / 1e6}`;
   const cached = model.price?.cacheRead === undefined ? '' : ` (${usd(model.price.cacheRead)} from the cache)`;
@@ -214,20 +214,20 @@ export function modelNote(agent: work.AgentSpec): string | null {
       : agent.attemptPrice !== null
         ? `${usd(agent.attemptPrice)} per attempt, as declared`
         : 'price unknown';
-  const where = model.baseUrl === null ? `the endpoint of ${packageOf(model.provider)}` : new URL(model.baseUrl).host;
+  const where = model.baseUrl === null ? `the endpoint of ${providerPackageName(model.provider)}` : new URL(model.baseUrl).host;
   const key = model.keyFrom === '' ? 'no key' : `key from ${model.keyFrom}`;
   return `agent ${agent.name}: model ${model.name} at ${where}, ${key}; at most ${model.stepsMax} steps and ${model.tokensMax} tokens per attempt; ${price}`;
 }
 
-export function packageOf(provider: string): string {
+export function providerPackageName(provider: string): string {
   return `@ai-sdk/${provider}`;
 }
 
 /** Resolves a package from Skein's installation, or else from the user's project. */
 export function findPackage(name: string, project: string): { readonly path: string; readonly version: string } | null {
-  for (const place of placesOf(project)) {
+  for (const base of resolutionBases(project)) {
     try {
-      return { path: createRequire(place).resolve(name), version: versionAt(name, place) };
+      return { path: createRequire(base).resolve(name), version: versionAt(name, base) };
     } catch {
       // Try the next location.
     }
@@ -237,31 +237,31 @@ export function findPackage(name: string, project: string): { readonly path: str
 
 /** Whether a package is installed. Unlike `findPackage`, this also detects ESM-only packages. */
 export function isInstalled(name: string, project: string): boolean {
-  return placesOf(project).some((place) => {
+  return resolutionBases(project).some((base) => {
     try {
-      return versionAt(name, place) !== '';
+      return versionAt(name, base) !== '';
     } catch {
       return false;
     }
   });
 }
 
-const placesOf = (project: string): readonly string[] => [import.meta.url, join(project, 'package.json')];
+const resolutionBases = (project: string): readonly string[] => [import.meta.url, join(project, 'package.json')];
 
-function versionAt(name: string, place: string): string {
-  return (JSON.parse(readFileSync(findPackageJSON(name, place)!, 'utf8')) as { version: string }).version;
+function versionAt(name: string, base: string): string {
+  return (JSON.parse(readFileSync(findPackageJSON(name, base)!, 'utf8')) as { version: string }).version;
 }
 
 // Path of the model agent program. It has the same extension as this file: `.ts` in source and `.js` when published.
 const entry: string = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
 /** Returns the command line that starts the model agent program. */
-export function programOf(argv: readonly string[]): string[] {
+export function modelAgentCommand(argv: readonly string[]): string[] {
   return [process.execPath, entry, ...argv.slice(1)];
 }
 
 /** Returns the paths of Skein's installation. The sandbox must expose them explicitly, because it hides /tmp. */
-export function readableOf(): string[] {
+export function installationPaths(): string[] {
   const root = join(dirname(entry), '../../../../../..');
   const above = dirname(root);
   return [basename(above) === 'node_modules' && existsSync(above) ? above : root];

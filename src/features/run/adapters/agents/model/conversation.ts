@@ -7,14 +7,14 @@
  *    └─ 429, 5xx, idle timeout, broken stream: wait (Retry-After, else jitter) and retry a bounded number of times
  */
 import { fullJitter } from '../../../../../core/structures/index.ts';
-import { type AgentError, refusalOf } from '../provider-errors.ts';
+import { type AgentError, classifyProviderError } from '../provider-errors.ts';
 import type { TokenPrice } from './choice.ts';
-import type { Answer, Ask, Call, ModelMessage, Question } from './provider.ts';
-import { type Exchange, fitHistory, historyChars, prune } from './pruning.ts';
-import { Spending, type Spent } from './spending.ts';
+import type { ModelResponse, AskModel, ModelToolCall, ModelMessage, ModelRequest } from './provider.ts';
+import { type ToolExchange, fitHistory, historyChars, prune } from './pruning.ts';
+import { Spending, type UsageTotals } from './spending.ts';
 import type { Tool } from './tools.ts';
 
-export interface Bounds {
+export interface ConversationLimits {
   readonly stepsMax: number;
   readonly tokensMax: number;
   /** The attempt's cost limit in micro-USD, or null for no limit. */
@@ -31,29 +31,29 @@ export interface Bounds {
 }
 
 /** One line of the agent's output, as parsed by `../usage.ts`. */
-export type Said =
+export type ModelAgentEvent =
   | { readonly type: 'text'; readonly text: string }
   | { readonly type: 'tool'; readonly tool: string; readonly input: string; readonly ok: boolean }
   | { readonly type: 'retry'; readonly why: string; readonly waitMs: number }
   | { readonly type: 'note'; readonly text: string }
-  | ({ readonly type: 'usage' } & Spent)
-  | ({ readonly type: 'end' } & Ended & EndDetails);
+  | ({ readonly type: 'usage' } & UsageTotals)
+  | ({ readonly type: 'end' } & ConversationOutcome & EndDetails);
 
 /**
  * `status` is set if the endpoint rejected the request. Every other failure sets `isOwn`, because its text may quote the model.
  */
 type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
 
-export interface World {
-  readonly ask: Ask;
+export interface ConversationIo {
+  readonly ask: AskModel;
   readonly tools: Readonly<Record<string, Tool>>;
-  readonly say: (said: Said) => void;
+  readonly say: (event: ModelAgentEvent) => void;
   readonly now: () => number;
   readonly wait: (ms: number) => Promise<void>;
   readonly random: () => number;
 }
 
-export interface Ended {
+export interface ConversationOutcome {
   readonly ok: boolean;
   readonly why: string;
 }
@@ -61,8 +61,8 @@ export interface Ended {
 const TRIES_MAX = 5; // per request; an endpoint that fails five times in a row is considered down
 const WAIT_BASE_MS = 1_000;
 const WAIT_CAP_MS = 30_000;
-const WRONG_MAX = 5; // consecutive steps that contain only invalid tool calls
-const SAME_MAX = 4; // consecutive steps with identical calls, which would only return the same results
+const INVALID_STEPS_MAX = 5; // consecutive steps that contain only invalid tool calls
+const REPEATED_STEPS_MAX = 4; // consecutive steps with identical calls, which would only return the same results
 const INPUT_SHOWN_MAX = 2_000;
 const CHARS_PER_TOKEN = 4;
 /**
@@ -79,24 +79,24 @@ const INSTRUCTIONS =
  * Runs the loop for one attempt. `prefix` follows the instructions and is the same for all tasks of a run, so the server can
  * cache it.
  */
-export async function converse(prompt: string, bounds: Bounds, world: World, prefix = ''): Promise<Ended> {
+export async function runConversation(prompt: string, limits: ConversationLimits, io: ConversationIo, prefix = ''): Promise<ConversationOutcome> {
   let instructions = prefix === '' ? INSTRUCTIONS : `${INSTRUCTIONS}\n\n${prefix}`;
-  const exchanges: Exchange[] = [];
+  const exchanges: ToolExchange[] = [];
   const messages: ModelMessage[] = [{ role: 'user', content: prompt }];
-  const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(bounds.deadline - world.now()), 2 ** 31 - 1)));
-  const spent = new Spending(bounds.price);
-  const end = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): Ended => {
-    world.say({ type: 'end', ok, why, ...(ok ? {} : details) });
+  const signal = AbortSignal.timeout(Math.max(1, Math.min(Math.ceil(limits.deadline - io.now()), 2 ** 31 - 1)));
+  const spent = new Spending(limits.price);
+  const end = (ok: boolean, why: string, details: EndDetails = { isOwn: true }): ConversationOutcome => {
+    io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
   let charsMax =
-    bounds.window === undefined ? undefined : Math.max(bounds.window, bounds.window * CHARS_PER_TOKEN - instructions.length);
+    limits.window === undefined ? undefined : Math.max(limits.window, limits.window * CHARS_PER_TOKEN - instructions.length);
   /**
    * Shortens a rejected request. Drops old tool results first, then `prefix` (the repository map), then the latest results.
    * Returns false if nothing is left to drop.
    */
   const shorten = (): boolean => {
-    const rejected = historyChars(messages);
+    const rejectedChars = historyChars(messages);
     // Set aside the latest results, which the model has not seen yet, so that they are dropped last.
     const latest = messages.splice(
       Math.max(
@@ -107,86 +107,86 @@ export async function converse(prompt: string, bounds: Bounds, world: World, pre
     let dropped = fitHistory(messages, historyChars(messages) - 1)?.chars ?? 0;
     messages.push(...latest);
     if (dropped === 0) [dropped, instructions] = [instructions.length - INSTRUCTIONS.length, INSTRUCTIONS];
-    else charsMax = rejected - 1;
-    dropped ||= fitHistory(messages, rejected - 1)?.chars ?? 0;
-    if (dropped > 0) world.say({ type: 'note', text: `the request was too long for the model; dropped ${dropped} characters` });
+    else charsMax = rejectedChars - 1;
+    dropped ||= fitHistory(messages, rejectedChars - 1)?.chars ?? 0;
+    if (dropped > 0) io.say({ type: 'note', text: `the request was too long for the model; dropped ${dropped} characters` });
     return dropped > 0;
   };
-  let wrong = 0;
-  let same = 0;
-  let before = '';
-  for (let step = 0; step < bounds.stepsMax; step++) {
-    for (const pruned of [bounds.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages, charsMax)])
+  let invalidSteps = 0;
+  let repeats = 0;
+  let previousCalls = '';
+  for (let step = 0; step < limits.stepsMax; step++) {
+    for (const pruned of [limits.prunes === true ? prune(messages, exchanges, step) : null, fitHistory(messages, charsMax)])
       if (pruned !== null)
-        world.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
+        io.say({ type: 'note', text: `dropped ${pruned.chars} characters from ${pruned.messages} earlier messages` });
     // oxlint-disable-next-line no-await-in-loop -- a conversation
-    let answer = await persist({ instructions, messages, signal }, bounds, world, spent);
+    let answer = await askWithRetries({ instructions, messages, signal }, limits, io, spent);
     // oxlint-disable-next-line no-await-in-loop -- each try is shorter than the one before
-    while (isTooLong(answer) && shorten()) answer = await persist({ instructions, messages, signal }, bounds, world, spent);
-    world.say({ type: 'usage', ...spent.sums() });
+    while (isTooLong(answer) && shorten()) answer = await askWithRetries({ instructions, messages, signal }, limits, io, spent);
+    io.say({ type: 'usage', ...spent.totals() });
     if (!answer.ok && isTooLong(answer)) return end(false, `the task does not fit the model's context window: ${answer.what}`);
     if (!answer.ok && answer.status !== undefined)
       return end(false, answer.what, { status: answer.status, retryAfterMs: answer.retryAfterMs });
     if (!answer.ok) return end(false, answer.what);
     messages.push(...answer.messages);
-    if (answer.text.trim() !== '') world.say({ type: 'text', text: answer.text });
+    if (answer.text.trim() !== '') io.say({ type: 'text', text: answer.text });
     if (answer.finish === 'length') return end(false, "the model's answer was cut off at its output limit");
     if (answer.finish === 'content-filter') return end(false, 'the endpoint withheld the answer (content filter)');
     if (answer.calls.length === 0) return end(true, 'the model finished without another tool call');
-    const asked = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
-    same = asked === before ? same + 1 : 1;
-    before = asked;
-    if (same >= SAME_MAX) return end(false, `the model made the same calls ${SAME_MAX} times in a row: ${asked.slice(0, 200)}`);
+    const currentCalls = JSON.stringify(answer.calls.map(({ tool, input }) => [tool, input]));
+    repeats = currentCalls === previousCalls ? repeats + 1 : 1;
+    previousCalls = currentCalls;
+    if (repeats >= REPEATED_STEPS_MAX) return end(false, `the model made the same calls ${REPEATED_STEPS_MAX} times in a row: ${currentCalls.slice(0, 200)}`);
     // oxlint-disable-next-line no-await-in-loop -- as above
-    const problems = await perform(answer.calls, messages, world, (exchange) => exchanges.push({ ...exchange, step }));
-    wrong = problems.length === answer.calls.length ? wrong + 1 : 0;
-    if (wrong >= WRONG_MAX)
-      return end(false, `the model made calls that cannot be run ${WRONG_MAX} times in a row; the last: ${problems.at(-1)}`);
-    const { known, tokens } = spent;
-    if (bounds.budget !== null && known >= bounds.budget)
-      return end(false, `its budget is spent: $${known / 1e6} of $${bounds.budget / 1e6}`);
-    if (tokens >= bounds.tokensMax) return end(false, `its token limit is reached: ${tokens} of ${bounds.tokensMax}`);
+    const problems = await runToolCalls(answer.calls, messages, io, (exchange) => exchanges.push({ ...exchange, step }));
+    invalidSteps = problems.length === answer.calls.length ? invalidSteps + 1 : 0;
+    if (invalidSteps >= INVALID_STEPS_MAX)
+      return end(false, `the model made calls that cannot be run ${INVALID_STEPS_MAX} times in a row; the last: ${problems.at(-1)}`);
+    const { knownCost: known, tokens } = spent;
+    if (limits.budget !== null && known >= limits.budget)
+      return end(false, `its budget is spent: $${known / 1e6} of $${limits.budget / 1e6}`);
+    if (tokens >= limits.tokensMax) return end(false, `its token limit is reached: ${tokens} of ${limits.tokensMax}`);
   }
-  return end(false, `it did not finish within ${bounds.stepsMax} steps`);
+  return end(false, `it did not finish within ${limits.stepsMax} steps`);
 }
 
-function isTooLong(answer: Answer): boolean {
+function isTooLong(answer: ModelResponse): boolean {
   return !answer.ok && (answer.status === 413 || ([400, 422, 429].includes(answer.status ?? 0) && TOO_LONG.test(answer.what)));
 }
 
 /** Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. */
-async function persist(
-  question: Pick<Question, 'instructions' | 'messages' | 'signal'>,
-  bounds: Bounds,
-  world: World,
+async function askWithRetries(
+  question: Pick<ModelRequest, 'instructions' | 'messages' | 'signal'>,
+  limits: ConversationLimits,
+  io: ConversationIo,
   spent: Spending,
-): Promise<Answer> {
+): Promise<ModelResponse> {
   for (let tries = 1; ; tries++) {
     // oxlint-disable-next-line no-await-in-loop -- one try after another
-    const answer = await world.ask({ ...question, tools: world.tools, idleMs: bounds.idleMs });
+    const answer = await io.ask({ ...question, tools: io.tools, idleMs: limits.idleMs });
     spent.add(answer);
     if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
-    if (answer.status !== undefined && refusalOf({ message: answer.what, status: answer.status })?.kind === 'quota')
+    if (answer.status !== undefined && classifyProviderError({ message: answer.what, status: answer.status })?.kind === 'quota')
       return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
-    const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, world.random());
-    if (world.now() + waitMs >= bounds.deadline)
+    const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, io.random());
+    if (io.now() + waitMs >= limits.deadline)
       return {
         ...answer,
         what: `${answer.what}; the next try would be in ${Math.ceil(waitMs / 1000)} s, after the attempt's time limit`,
       };
-    world.say({ type: 'retry', why: answer.what, waitMs });
+    io.say({ type: 'retry', why: answer.what, waitMs });
     // oxlint-disable-next-line no-await-in-loop -- as above
-    await world.wait(waitMs);
+    await io.wait(waitMs);
   }
 }
 
 /** Runs the tool calls in order and appends their results to `messages`. Returns the errors of the calls that were invalid. */
-async function perform(
-  calls: readonly Call[],
+async function runToolCalls(
+  calls: readonly ModelToolCall[],
   messages: ModelMessage[],
-  world: World,
-  record: (exchange: Omit<Exchange, 'step'>) => void,
+  io: ConversationIo,
+  record: (exchange: Omit<ToolExchange, 'step'>) => void,
 ): Promise<string[]> {
   const problems: string[] = [];
   // The SDK has already added an error result for each call that it could not parse.
@@ -198,13 +198,13 @@ async function perform(
       ),
   );
   for (const { id, tool, input, wrong } of calls) {
-    const known = Object.hasOwn(world.tools, tool) ? world.tools[tool] : undefined;
+    const known = Object.hasOwn(io.tools, tool) ? io.tools[tool] : undefined;
     const shown = (JSON.stringify(input) ?? '').slice(0, INPUT_SHOWN_MAX);
-    const refusal = known === undefined ? `there is no tool ${tool}; there are ${Object.keys(world.tools).join(', ')}` : wrong;
+    const refusal = known === undefined ? `there is no tool ${tool}; there are ${Object.keys(io.tools).join(', ')}` : wrong;
     // oxlint-disable-next-line no-await-in-loop -- a later call may build on an earlier one
     const result = refusal === null ? await known!.run(input) : { ok: false, text: refusal };
     if (refusal !== null || result.text.startsWith('these arguments')) problems.push(`${tool}: ${result.text}`.slice(0, 500));
-    world.say({ type: 'tool', tool, input: shown, ok: result.ok });
+    io.say({ type: 'tool', tool, input: shown, ok: result.ok });
     if (answered.has(id)) continue;
     const output = { type: result.ok ? ('text' as const) : ('error-text' as const), value: result.text };
     record({ at: messages.length, tool, input, ok: result.ok });

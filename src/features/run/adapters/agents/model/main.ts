@@ -6,11 +6,11 @@
  */
 import { text } from 'node:stream/consumers';
 import { setTimeout as wait } from 'node:timers/promises';
-import { contextOf, modelOf } from './choice.ts';
-import { converse, type Said } from './conversation.ts';
-import { connectModel, wordsOf } from './provider.ts';
+import { resolveContextSettings, parseModelArgv } from './choice.ts';
+import { runConversation, type ModelAgentEvent } from './conversation.ts';
+import { connectModel, formatModelError } from './provider.ts';
 import { proxyFetch } from './proxy-fetch.ts';
-import { toolsOf } from './tools.ts';
+import { createModelTools } from './tools.ts';
 
 /** The job that the program reads from stdin, as JSON. */
 export interface ModelJob {
@@ -37,11 +37,11 @@ const GRACE_MS = 2_000; // time to report the timeout before the runtime kills t
 const KEY_LENGTH_MIN = 8; // a shorter key is not redacted, because it could match ordinary text
 
 const job = JSON.parse(await text(process.stdin)) as ModelJob;
-const withoutKey = (line: string): string =>
+const redactKey = (line: string): string =>
   job.key.length < KEY_LENGTH_MIN
     ? line
     : line.replaceAll(job.key, '[key]').replaceAll(JSON.stringify(job.key).slice(1, -1), '[key]');
-const say = (said: Said): void => void process.stdout.write(`${withoutKey(JSON.stringify(said))}\n`);
+const say = (event: ModelAgentEvent): void => void process.stdout.write(`${redactKey(JSON.stringify(event))}\n`);
 
 // Disables the SDK's warnings, which are meant for developers and would pollute the output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
@@ -51,24 +51,24 @@ if (process.env.NODE_USE_ENV_PROXY === '1' && !process.allowedNodeEnvironmentFla
 
 /** Runs the attempt. Returns an error message, or '' on success. */
 async function attempt(): Promise<string> {
-  const model = modelOf(['model', ...process.argv.slice(2)]);
+  const model = parseModelArgv(['model', ...process.argv.slice(2)]);
   if (model === null) return `these arguments name no model: ${process.argv.slice(2).join(' ')}`;
   const { stepsMax, tokensMax, price } = model;
-  const { prune, window } = contextOf(model);
+  const { prune, window } = resolveContextSettings(model);
   const deadline = performance.now() + Math.max(job.timeoutMs - GRACE_MS, job.timeoutMs / 2);
   const ask = await connectModel(model, job.key, job.project, {
     headers: job.headers ?? {},
     onRejected: (why) => say({ type: 'note', text: why }),
   });
   const env = Object.fromEntries(Object.entries(process.env).filter((pair): pair is [string, string] => pair[1] !== undefined));
-  const tools = toolsOf({
+  const tools = createModelTools({
     root: process.cwd(),
     checks: job.checks,
     offersCheck: job.offersCheck,
     env,
     signal: AbortSignal.timeout(job.timeoutMs),
   });
-  const ended = await converse(
+  const ended = await runConversation(
     job.prompt,
     { stepsMax, tokensMax, price, budget: job.budget, idleMs: IDLE_MS, deadline, prunes: prune, window },
     { ask, tools, say, now: () => performance.now(), wait: (ms) => wait(ms), random: () => Math.random() },
@@ -77,7 +77,7 @@ async function attempt(): Promise<string> {
   return ended.ok ? '' : ended.why;
 }
 
-const problem = await attempt().catch((error: unknown) => wordsOf(error));
-if (problem !== '') process.stderr.write(`${withoutKey(problem)}\n`);
+const problem = await attempt().catch((error: unknown) => formatModelError(error));
+if (problem !== '') process.stderr.write(`${redactKey(problem)}\n`);
 // Flush stdout and exit explicitly, so that an open stream or a running check cannot keep the process alive.
 process.stdout.write('', () => process.exit(problem === '' ? 0 : 1));

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { ModelMessage, SystemModelMessage } from 'ai';
-import { type CacheStyle, COMPATIBLE, contextOf, type Model } from './choice.ts';
+import { type CacheStyle, OPENAI_COMPATIBLE, resolveContextSettings, type Model } from './choice.ts';
 
 type ProviderOptions = NonNullable<ModelMessage['providerOptions']>;
 
@@ -19,14 +19,14 @@ export type CacheHints = Exclude<CacheStyle, 'auto'> | 'gateway';
 
 const EPHEMERAL = { type: 'ephemeral' } as const;
 
-export function cacheHintsOf(model: Model): CacheHints {
+export function selectCacheHints(model: Model): CacheHints {
   const { provider, name, baseUrl } = model;
-  const { cache } = contextOf(model);
+  const { cache } = resolveContextSettings(model);
   if (cache !== 'auto') return cache;
   if (provider === 'anthropic' || provider === 'gateway') return provider;
   const isOpenAi = baseUrl === null ? provider === 'openai' : URL.parse(baseUrl)?.hostname === 'api.openai.com';
   if (isOpenAi) return 'openai';
-  return provider === COMPATIBLE && /claude|anthropic/i.test(name) ? 'anthropic' : 'none';
+  return provider === OPENAI_COMPATIBLE && /claude|anthropic/i.test(name) ? 'anthropic' : 'none';
 }
 
 /** Adds caching options for a provider that has its own SDK package. `openai-compatible` uses `withCacheFields` instead. */

@@ -5,14 +5,14 @@
  */
 import { pathToFileURL } from 'node:url';
 import type { JSONSchema7, LanguageModel, LanguageModelUsage, ModelMessage, streamText as StreamText, ToolSet } from 'ai';
-import { COMPATIBLE, findPackage, type Model, packageOf } from './choice.ts';
-import { type CacheHints, cacheHintsOf, type Prompt, withCacheFields, withCacheOptions } from './prompt-cache.ts';
+import { OPENAI_COMPATIBLE, findPackage, type Model, providerPackageName } from './choice.ts';
+import { type CacheHints, selectCacheHints, type Prompt, withCacheFields, withCacheOptions } from './prompt-cache.ts';
 import type { Tool } from './tools.ts';
 import { retryAfterMs } from '../../../../../runtime/embedded/retry-after.ts';
 
 export type { ModelMessage } from 'ai';
 
-export interface Call {
+export interface ModelToolCall {
   readonly id: string;
   readonly tool: string;
   readonly input: unknown;
@@ -20,7 +20,7 @@ export interface Call {
   readonly wrong: string | null;
 }
 
-export interface Tokens {
+export interface TokenCounts {
   /** All input tokens, including those read from or written to a cache. */
   readonly input: number;
   readonly output: number;
@@ -28,16 +28,16 @@ export interface Tokens {
   readonly cacheWrite?: number;
 }
 
-export type Answer =
+export type ModelResponse =
   | {
       readonly ok: true;
       readonly text: string;
-      readonly calls: readonly Call[];
+      readonly calls: readonly ModelToolCall[];
       /** The finish reason: `stop`, `tool-calls`, `length` or `content-filter`. */
       readonly finish: string;
       readonly messages: readonly ModelMessage[];
       /** Null if the endpoint reported no usage. */
-      readonly tokens: Tokens | null;
+      readonly tokens: TokenCounts | null;
     }
   | {
       readonly ok: false;
@@ -54,7 +54,7 @@ export type Answer =
       readonly begun: boolean;
     };
 
-export interface Question {
+export interface ModelRequest {
   readonly instructions: string;
   readonly messages: readonly ModelMessage[];
   readonly tools: Readonly<Record<string, Tool>>;
@@ -63,7 +63,7 @@ export interface Question {
   readonly signal: AbortSignal;
 }
 
-export type Ask = (question: Question) => Promise<Answer>;
+export type AskModel = (request: ModelRequest) => Promise<ModelResponse>;
 
 export interface AttemptOptions {
   /** Sent only to an `openai-compatible` endpoint. */
@@ -77,16 +77,16 @@ interface Sdk {
   readonly jsonSchema: typeof import('ai').jsonSchema;
 }
 
-const ANSWER_CHARS_MAX = 2_000_000; // per response, including tool arguments; above any current model's output limit
+const RESPONSE_CHARS_MAX = 2_000_000; // per response, including tool arguments; above any current model's output limit
 const DETAIL_MAX = 500;
 
 /**
  * Returns a function that sends requests to `model`. Packages not installed beside Skein are resolved from `project`. Prompt
  * caching is requested only if `attempt` is given.
  */
-export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<Ask> {
-  let hints: CacheHints = attempt === undefined ? 'none' : cacheHintsOf(model);
-  const isCompatible = model.provider === COMPATIBLE;
+export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<AskModel> {
+  let hints: CacheHints = attempt === undefined ? 'none' : selectCacheHints(model);
+  const isCompatible = model.provider === OPENAI_COMPATIBLE;
   const transformRequestBody = (body: Record<string, unknown>): Record<string, unknown> => withCacheFields(hints, body);
   const load = async (name: string): Promise<Record<string, unknown>> => {
     const found = findPackage(name, project);
@@ -94,24 +94,24 @@ export async function connectModel(model: Model, key: string, project: string, a
     return (await import(pathToFileURL(found.path).href)) as Record<string, unknown>;
   };
   const sdk = (await load('ai')) as unknown as Sdk;
-  const name = packageOf(model.provider);
-  const create = factoryOf(await load(name), model.provider);
+  const name = providerPackageName(model.provider);
+  const create = findProviderFactory(await load(name), model.provider);
   if (create === null) throw new Error(`${name} has no create function that fits its name`);
   const provider = create({
     ...(key === '' ? {} : { apiKey: key }),
     ...(model.baseUrl === null ? {} : { baseURL: model.baseUrl }),
-    ...(isCompatible ? { name: COMPATIBLE, includeUsage: true, transformRequestBody, headers: attempt?.headers } : {}),
+    ...(isCompatible ? { name: OPENAI_COMPATIBLE, includeUsage: true, transformRequestBody, headers: attempt?.headers } : {}),
   });
   const languageModel = provider(model.name);
-  const askOnce: Ask = (question) => {
-    const prompt = withCacheOptions(isCompatible ? 'none' : hints, model, question.instructions, [...question.messages]);
-    return ask(sdk, languageModel, question, prompt);
+  const askOnce: AskModel = (request) => {
+    const prompt = withCacheOptions(isCompatible ? 'none' : hints, model, request.instructions, [...request.messages]);
+    return streamResponse(sdk, languageModel, request, prompt);
   };
-  return async (question) => {
-    const answer = await askOnce(question);
+  return async (request) => {
+    const answer = await askOnce(request);
     if (answer.ok || hints === 'none' || (answer.status !== 400 && answer.status !== 422)) return answer;
     hints = 'none';
-    const plain = await askOnce(question);
+    const plain = await askOnce(request);
     if (plain.ok) attempt?.onRejected(`continuing without the fields that ask for prompt caching, because ${answer.what}`);
     return plain;
   };
@@ -120,57 +120,57 @@ export async function connectModel(model: Model, key: string, project: string, a
 type Factory = (settings: Record<string, unknown>) => (model: string) => LanguageModel;
 
 /** Finds a provider package's factory function by its name, such as `createOpenAICompatible` in `@ai-sdk/openai-compatible`. */
-function factoryOf(module: Record<string, unknown>, provider: string): Factory | null {
+function findProviderFactory(module: Record<string, unknown>, provider: string): Factory | null {
   const names = Object.keys(module).filter((name) => /^create[A-Z]/.test(name) && typeof module[name] === 'function');
   const wanted = `create${provider.replaceAll('-', '')}`;
   const name = names.find((each) => each.toLowerCase() === wanted) ?? names.find((each) => each.toLowerCase().startsWith(wanted));
   return name === undefined ? null : (module[name] as Factory);
 }
 
-async function ask(sdk: Sdk, model: LanguageModel, question: Question, prompt: Prompt): Promise<Answer> {
+async function streamResponse(sdk: Sdk, model: LanguageModel, request: ModelRequest, prompt: Prompt): Promise<ModelResponse> {
   const idle = new AbortController();
-  let timer = setTimeout(() => idle.abort(), question.idleMs);
+  let timer = setTimeout(() => idle.abort(), request.idleMs);
   let failure: unknown = null;
   let size = 0;
-  let tokens: Tokens | null = null;
+  let tokens: TokenCounts | null = null;
   let finish = '';
-  const calls: Call[] = [];
+  const calls: ModelToolCall[] = [];
   try {
     const result = sdk.streamText({
       model,
       ...prompt,
-      tools: toolSet(sdk, question.tools),
+      tools: toolSet(sdk, request.tools),
       maxRetries: 0, // the caller retries, with jitter, a deadline and logging
-      abortSignal: AbortSignal.any([idle.signal, question.signal]),
+      abortSignal: AbortSignal.any([idle.signal, request.signal]),
       telemetry: { isEnabled: false },
       onError: ({ error }) => void (failure ??= error),
     });
     for await (const part of result.stream) {
       clearTimeout(timer);
-      timer = setTimeout(() => idle.abort(), question.idleMs);
+      timer = setTimeout(() => idle.abort(), request.idleMs);
       if (part.type === 'error') failure ??= part.error;
       if (part.type === 'text-delta' || part.type === 'reasoning-delta') size += part.text.length;
       if (part.type === 'tool-input-delta') size += part.delta.length;
-      if (size > ANSWER_CHARS_MAX)
-        return failed(`the model's answer exceeded ${ANSWER_CHARS_MAX} characters`, { retryable: false });
+      if (size > RESPONSE_CHARS_MAX)
+        return failed(`the model's answer exceeded ${RESPONSE_CHARS_MAX} characters`, { retryable: false });
       if (part.type === 'tool-call')
         calls.push({
           id: part.toolCallId,
           tool: part.toolName,
           input: part.input,
-          wrong: part.invalid === true ? wordsOf(part.error) : null,
+          wrong: part.invalid === true ? formatModelError(part.error) : null,
         });
       if (part.type === 'finish-step') {
         finish = part.finishReason;
-        tokens = tokensOf(part.usage) ?? tokens;
+        tokens = extractTokenCounts(part.usage) ?? tokens;
       }
     }
     if (failure !== null) throw failure;
     return { ok: true, text: await result.text, calls, finish, messages: await result.responseMessages, tokens };
   } catch (error) {
-    if (question.signal.aborted) return failed('the attempt reached its time limit', { retryable: false });
-    if (idle.signal.aborted) return failed(`the endpoint sent nothing for ${question.idleMs / 1000} s`, { retryable: true });
-    return failureOf(failure ?? error);
+    if (request.signal.aborted) return failed('the attempt reached its time limit', { retryable: false });
+    if (idle.signal.aborted) return failed(`the endpoint sent nothing for ${request.idleMs / 1000} s`, { retryable: true });
+    return responseFromError(failure ?? error);
   } finally {
     clearTimeout(timer);
     idle.abort(); // closes a stream that was not read to the end
@@ -178,7 +178,7 @@ async function ask(sdk: Sdk, model: LanguageModel, question: Question, prompt: P
 }
 
 /** Extracts token counts. Gateways report cache usage in raw fields that the SDK does not interpret. */
-function tokensOf({ inputTokens: input, outputTokens: output, inputTokenDetails, raw }: LanguageModelUsage): Tokens | null {
+function extractTokenCounts({ inputTokens: input, outputTokens: output, inputTokenDetails, raw }: LanguageModelUsage): TokenCounts | null {
   if (input === undefined || output === undefined) return null;
   const details = raw?.prompt_tokens_details as { readonly cache_write_tokens?: unknown } | null | undefined;
   const first = (...counts: unknown[]): number =>
@@ -204,7 +204,7 @@ function toolSet(sdk: Sdk, tools: Readonly<Record<string, Tool>>): ToolSet {
 function failed(
   what: string,
   more: { retryable: boolean; retryAfterMs?: number | null; begun?: boolean },
-): Answer & { ok: false } {
+): ModelResponse & { ok: false } {
   return { ok: false, what, retryable: more.retryable, retryAfterMs: more.retryAfterMs ?? null, begun: more.begun ?? true };
 }
 
@@ -219,8 +219,8 @@ interface ApiError {
 const isApiError = (error: unknown): error is ApiError =>
   typeof error === 'object' && error !== null && 'isRetryable' in error && 'message' in error;
 
-function failureOf(error: unknown): Answer {
-  const what = wordsOf(error);
+function responseFromError(error: unknown): ModelResponse {
+  const what = formatModelError(error);
   // A 200 response with a truncated or malformed body is worth retrying.
   if (!isApiError(error) || error.statusCode === 200)
     return failed(`the endpoint's response was truncated or malformed: ${what}`, { retryable: true });
@@ -236,7 +236,7 @@ function failureOf(error: unknown): Answer {
   return statusCode === undefined ? answer : { ...answer, status: statusCode };
 }
 
-export function wordsOf(error: unknown): string {
+export function formatModelError(error: unknown): string {
   const own = typeof error === 'object' && error !== null && 'message' in error ? String(error.message) : JSON.stringify(error);
   const cause = error instanceof Error && error.cause instanceof Error ? ` (${error.cause.message})` : '';
   return `${own}${cause}`.replaceAll(/\s+/g, ' ').slice(0, DETAIL_MAX);

@@ -47,19 +47,19 @@ function proxyFor(url: URL, env: Env): URL | null {
       const name = entry.replace(/^\*?\./, '');
       return (
         entry === '*' ||
-        (name !== '' && [url.hostname, authorityOf(url)].some((host) => host === name || host.endsWith(`.${name}`)))
+        (name !== '' && [url.hostname, hostAndPort(url)].some((host) => host === name || host.endsWith(`.${name}`)))
       );
     });
   return proxy === '' || isExempt ? null : new URL(proxy.includes('://') ? proxy : `http://${proxy}`);
 }
 
-function authorityOf(url: URL): string {
+function hostAndPort(url: URL): string {
   return `${url.hostname}:${url.port || (url.protocol === 'https:' ? 443 : 80)}`;
 }
 
 /** Opens a tunnel through the proxy with HTTP CONNECT (RFC 9110, section 9.3.6). */
 async function tunnel(proxy: URL, url: URL, signal: AbortSignal): Promise<Socket> {
-  const path = authorityOf(url);
+  const path = hostAndPort(url);
   const login = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`)).toString('base64');
   const headers = { host: path, ...(proxy.username === '' ? {} : { 'proxy-authorization': `Basic ${login}` }) };
   const request = (proxy.protocol === 'https:' ? httpsRequest : httpRequest)(proxy.origin, {

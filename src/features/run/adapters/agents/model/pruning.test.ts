@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ModelMessage } from './provider.ts';
-import { type Exchange, EXPIRY_STEPS, prune } from './pruning.ts';
+import { type ToolExchange, EXPIRY_STEPS, prune } from './pruning.ts';
 
 type Step = readonly [tool: string, input: object, ok?: boolean, chars?: number];
 
 /** Plays one call per step and prunes before each question, as the agent does. Returns every question's messages. */
 function play(steps: readonly Step[], thought = ''): ModelMessage[][] {
   const messages: ModelMessage[] = [{ role: 'user', content: 'The task. '.repeat(2_000) }];
-  const exchanges: Exchange[] = [];
+  const exchanges: ToolExchange[] = [];
   return steps.map(([tool, input, ok = true, chars = 10_000], step) => {
     const call = { toolCallId: `call-${step}`, toolName: tool };
     messages.push({

@@ -8,7 +8,7 @@ import type { ModelMessage } from './provider.ts';
 import { LINES_MAX } from './tools.ts';
 
 /** A completed tool call. `at` is the index of its result in the conversation. */
-export interface Exchange {
+export interface ToolExchange {
   readonly at: number;
   readonly step: number;
   readonly tool: string;
@@ -32,16 +32,16 @@ const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window o
  * then never has to reprocess more than each later request saves. Modifies `messages` in place. Returns null if nothing was
  * dropped.
  */
-export function prune(messages: ModelMessage[], exchanges: readonly Exchange[], step: number): Pruned | null {
-  const reasons = deadMessages(messages, exchanges, step);
+export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange[], step: number): Pruned | null {
+  const reasons = obsoleteMessages(messages, exchanges, step);
   const drafts = messages.map((message, at) => (reasons.has(at) ? withoutText(message, reasons.get(at)!) : message));
   let [saved, kept] = [0, 0];
   let best: { from: number; chars: number } | null = null;
   for (let at = messages.length - 1; at > 0; at--) {
-    const size = sizeOf(drafts[at]!);
+    const size = messageChars(drafts[at]!);
     kept += size;
     if (drafts[at] === messages[at]) continue;
-    saved += sizeOf(messages[at]!) - size;
+    saved += messageChars(messages[at]!) - size;
     if (saved >= DROP_CHARS_MIN && saved >= kept) best = { from: at, chars: saved };
   }
   if (best === null) return null;
@@ -62,28 +62,28 @@ export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_
     if (size <= (at < latest ? charsMax / 2 : charsMax)) break;
     if (message.role !== 'tool') continue;
     messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
-    size -= sizeOf(message) - sizeOf(messages[at]);
+    size -= messageChars(message) - messageChars(messages[at]);
     if (messages[at] !== message) count += 1;
   }
   return count === 0 ? null : { messages: count, chars: before - size };
 }
 
 export function historyChars(messages: readonly ModelMessage[]): number {
-  return messages.reduce((all, message) => all + sizeOf(message), 0);
+  return messages.reduce((all, message) => all + messageChars(message), 0);
 }
 
 /**
  * Maps the index of each obsolete message to the reason. Results of the last step are exempt, since the model has not seen them.
  */
-function deadMessages(messages: readonly ModelMessage[], exchanges: readonly Exchange[], step: number): Map<number, string> {
+function obsoleteMessages(messages: readonly ModelMessage[], exchanges: readonly ToolExchange[], step: number): Map<number, string> {
   const reasons = new Map<number, string>();
   const lastCheck = exchanges.findLast(({ tool }) => tool === 'check');
   const passedAt = lastCheck?.ok === true ? lastCheck.at : -1;
   for (const [i, exchange] of exchanges.entries()) {
     if (exchange.step >= step - 1) break;
     const later = exchanges.slice(i + 1);
-    const path = pathOf(exchange);
-    const usedAt = (path === null ? undefined : later.findLast((each) => pathOf(each) === path)?.step) ?? exchange.step;
+    const path = targetPath(exchange);
+    const usedAt = (path === null ? undefined : later.findLast((each) => targetPath(each) === path)?.step) ?? exchange.step;
     if (!exchange.ok && exchange.at < passedAt) reasons.set(exchange.at, 'this failed, and the checks have passed since');
     else if (later.some((each) => supersedes(each, exchange))) reasons.set(exchange.at, 'a later call has replaced this result');
     else if (step - usedAt > EXPIRY_STEPS && exchange !== lastCheck)
@@ -96,23 +96,23 @@ function deadMessages(messages: readonly ModelMessage[], exchanges: readonly Exc
   return reasons;
 }
 
-function supersedes(later: Exchange, earlier: Exchange): boolean {
+function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   if (later.tool === 'check') return earlier.tool === 'check';
   if (!later.ok) return false;
   if (earlier.tool !== 'read')
     return later.tool === earlier.tool && JSON.stringify(later.input) === JSON.stringify(earlier.input);
-  if (pathOf(later) !== pathOf(earlier)) return false;
+  if (targetPath(later) !== targetPath(earlier)) return false;
   if (later.tool === 'write' || later.tool === 'remove') return true;
-  const [was, now] = [linesOf(earlier), linesOf(later)];
+  const [was, now] = [lineRange(earlier), lineRange(later)];
   return later.tool === 'read' && now.from <= was.from && now.to >= was.to;
 }
 
-function pathOf({ input }: Exchange): string | null {
+function targetPath({ input }: ToolExchange): string | null {
   const path = (input as { readonly path?: unknown } | null)?.path;
   return typeof path === 'string' ? posix.normalize(path) : null;
 }
 
-function linesOf({ input }: Exchange): { readonly from: number; readonly to: number } {
+function lineRange({ input }: ToolExchange): { readonly from: number; readonly to: number } {
   const { from = 1, to = Infinity } = (input ?? {}) as { readonly from?: number; readonly to?: number };
   return { from, to: Math.min(to, from + LINES_MAX - 1) };
 }
@@ -143,6 +143,6 @@ function withoutText(message: ModelMessage, why: string): ModelMessage {
   return content.every((part, i) => part === parts[i]) ? message : { ...message, content };
 }
 
-function sizeOf(message: ModelMessage): number {
+function messageChars(message: ModelMessage): number {
   return JSON.stringify(message).length;
 }

@@ -3,10 +3,10 @@
  * are reported as unknown rather than too low.
  */
 import type { TokenPrice } from './choice.ts';
-import type { Answer } from './provider.ts';
+import type { ModelResponse } from './provider.ts';
 
 /** Totals so far, or null if unknown. */
-export interface Spent {
+export interface UsageTotals {
   readonly tokens: number | null;
   readonly costMicros: number | null;
   /** The part of `tokens` that was read from the provider's cache. Absent if none was reported. */
@@ -27,7 +27,7 @@ export class Spending {
     this.#price = price;
   }
 
-  add(answer: Answer): void {
+  add(answer: ModelResponse): void {
     if (!answer.ok) this.#unreported += answer.begun ? 1 : 0;
     else if (answer.tokens === null) this.#unreported += 1;
     else {
@@ -45,7 +45,7 @@ export class Spending {
   }
 
   /** The cost of the reported tokens in micro-USD, or 0 if the model has no price. */
-  get known(): number {
+  get knownCost(): number {
     if (this.#price === null) return 0;
     const { input, output, cacheRead = input, cacheWrite = input * CACHE_WRITE_FACTOR } = this.#price;
     const uncached = this.#input - this.#cacheRead - this.#cacheWrite;
@@ -54,9 +54,9 @@ export class Spending {
     );
   }
 
-  sums(): Spent {
+  totals(): UsageTotals {
     if (this.#unreported > 0) return { tokens: null, costMicros: null };
     const cached = this.#cacheRead === 0 ? {} : { cachedTokens: this.#cacheRead };
-    return { tokens: this.tokens, costMicros: this.#price === null ? null : this.known, ...cached };
+    return { tokens: this.tokens, costMicros: this.#price === null ? null : this.knownCost, ...cached };
   }
 }

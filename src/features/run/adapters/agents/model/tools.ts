@@ -10,7 +10,7 @@ import { type Static, type TObject, Type } from 'typebox';
 import { Check, Errors } from 'typebox/value';
 import { callMemoryTool, MEMORY_TOOLS } from '../memory/tools.ts';
 
-export interface ToolAnswer {
+export interface ToolOutput {
   readonly ok: boolean;
   readonly text: string;
 }
@@ -19,10 +19,10 @@ export interface ToolAnswer {
 export interface Tool {
   readonly says: string;
   readonly input: TObject;
-  run(input: unknown): ToolAnswer | Promise<ToolAnswer>;
+  run(input: unknown): ToolOutput | Promise<ToolOutput>;
 }
 
-export interface Workshop {
+export interface ToolContext {
   /** The root of the attempt's clone. */
   readonly root: string;
   /** The task's check commands. Empty if no sandbox would stop them from writing outside the clone. */
@@ -33,7 +33,7 @@ export interface Workshop {
   readonly signal: AbortSignal;
 }
 
-const ANSWER_CHARS_MAX = 24_000; // about 6,000 tokens, so several results fit in any model's context
+const RESULT_CHARS_MAX = 24_000; // about 6,000 tokens, so several results fit in any model's context
 export const LINES_MAX = 400;
 const LINE_CHARS_MAX = 500;
 const ENTRIES_MAX = 500;
@@ -41,35 +41,35 @@ const MATCHES_MAX = 100;
 const SEARCHED_MAX = 20_000; // files per search
 const FILE_BYTES_MAX = 1024 * 1024; // larger files are assumed to be data rather than source
 const CHECK_MS_MAX = 10 * 60_000;
-const PASSED_OVER = new Set(['.git', 'node_modules']);
+const SKIPPED_NAMES = new Set(['.git', 'node_modules']);
 
 const closed = { additionalProperties: false } as const;
 const Path = Type.String({ minLength: 1, maxLength: 1024, description: 'relative to the repository root' });
 const Line = Type.Integer({ minimum: 1, maximum: 10_000_000 });
 const Text = Type.String({ maxLength: FILE_BYTES_MAX });
 
-export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
-  const root = realpathSync(workshop.root);
-  const at = (path: string): string => inside(root, path);
+export function createModelTools(context: ToolContext): Readonly<Record<string, Tool>> {
+  const root = realpathSync(context.root);
+  const resolvePath = (path: string): string => resolveInside(root, path);
   const tools: Record<string, Tool> = {
     list: tool(
       'The files below a directory, without node_modules and .git.',
       Type.Object({ path: Type.Optional(Path) }, closed),
       ({ path = '.' }) => {
         const found: string[] = [];
-        const more = walk(at(path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
-        return good(`${found.join('\n')}${more ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there');
+        const more = walk(resolvePath(path), (file) => found.push(relative(root, file)) < ENTRIES_MAX);
+        return success(`${found.join('\n')}${more ? `\n[the first ${ENTRIES_MAX}: name a directory]` : ''}` || 'nothing is there');
       },
     ),
     read: tool(
       `A text file with line numbers, at most ${LINES_MAX} lines at once.`,
       Type.Object({ path: Path, from: Type.Optional(Line), to: Type.Optional(Line) }, closed),
       ({ path, from = 1, to = from + LINES_MAX - 1 }) => {
-        const lines = textAt(at(path)).split('\n');
+        const lines = readTextFile(resolvePath(path)).split('\n');
         const last = Math.min(lines.length, to, from + LINES_MAX - 1);
-        if (from > lines.length) return bad(`${path} has ${lines.length} lines`);
+        if (from > lines.length) return failure(`${path} has ${lines.length} lines`);
         const shown = lines.slice(from - 1, last).map((line, i) => `${from + i}\t${line.slice(0, LINE_CHARS_MAX)}`);
-        return good(`${shown.join('\n')}\n[lines ${from} to ${last} of ${lines.length}]`);
+        return success(`${shown.join('\n')}\n[lines ${from} to ${last} of ${lines.length}]`);
       },
     ),
     search: tool(
@@ -78,16 +78,16 @@ export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
       ({ text, path = '.' }) => {
         const found: string[] = [];
         let files = 0;
-        const look = (file: string): boolean => {
-          const content = (files += 1) > SEARCHED_MAX ? null : readable(file);
+        const searchFile = (file: string): boolean => {
+          const content = (files += 1) > SEARCHED_MAX ? null : tryReadTextFile(file);
           for (const [i, line] of (content ?? '').split('\n').entries())
             if (line.includes(text) && found.length < MATCHES_MAX)
               found.push(`${relative(root, file)}:${i + 1}: ${line.trim().slice(0, LINE_CHARS_MAX)}`);
           return found.length < MATCHES_MAX && files <= SEARCHED_MAX;
         };
-        const start = at(path);
-        const more = statSync(start).isDirectory() ? walk(start, look) : void look(start);
-        return good(
+        const start = resolvePath(path);
+        const more = statSync(start).isDirectory() ? walk(start, searchFile) : void searchFile(start);
+        return success(
           `${found.join('\n')}${more === true ? '\n[there may be more: name a directory]' : ''}` || 'no line contains it',
         );
       },
@@ -104,137 +104,137 @@ export function toolsOf(workshop: Workshop): Readonly<Record<string, Tool>> {
         closed,
       ),
       ({ path, old, new: replacement, all = false }) => {
-        const file = at(path);
-        const parts = textAt(file).split(old);
-        if (parts.length === 1) return bad(`the old text is not in ${path}: read it again and copy it exactly`);
+        const file = resolvePath(path);
+        const parts = readTextFile(file).split(old);
+        if (parts.length === 1) return failure(`the old text is not in ${path}: read it again and copy it exactly`);
         if (parts.length > 2 && !all)
-          return bad(`the old text occurs ${parts.length - 1} times in ${path}: give more lines around it`);
+          return failure(`the old text occurs ${parts.length - 1} times in ${path}: give more lines around it`);
         writeFileSync(file, parts.join(replacement));
-        return good(`replaced ${parts.length - 1} in ${path}`);
+        return success(`replaced ${parts.length - 1} in ${path}`);
       },
     ),
     write: tool('Creates or overwrites a file.', Type.Object({ path: Path, text: Text }, closed), ({ path, text }) => {
-      const file = at(path);
+      const file = resolvePath(path);
       mkdirSync(dirname(file), { recursive: true });
       writeFileSync(file, text);
-      return good(`wrote ${path}`);
+      return success(`wrote ${path}`);
     }),
     remove: tool('Removes a file.', Type.Object({ path: Path }, closed), ({ path }) => {
-      rmSync(at(path));
-      return good(`removed ${path}`);
+      rmSync(resolvePath(path));
+      return success(`removed ${path}`);
     }),
   };
-  if (workshop.checks.length > 0 || workshop.offersCheck === true)
+  if (context.checks.length > 0 || context.offersCheck === true)
     tools.check = tool(
       'Runs the commands that must pass for this task, if the task lists any. Takes no arguments.',
       Type.Object({}, closed),
       async () => {
-        if (workshop.checks.length === 0) return bad('this task lists no commands, so nothing was run');
-        for (const line of workshop.checks) {
+        if (context.checks.length === 0) return failure('this task lists no commands, so nothing was run');
+        for (const line of context.checks) {
           // oxlint-disable-next-line no-await-in-loop -- one after another, and not after one that failed
-          const answer = await shell(line, root, workshop);
+          const answer = await runCheckCommand(line, root, context);
           if (!answer.ok) return answer;
         }
-        return good('all of them pass');
+        return success('all of them pass');
       },
     );
-  const socket = workshop.env['SKEIN_MEMORY_SOCKET'];
+  const socket = context.env['SKEIN_MEMORY_SOCKET'];
   if (socket !== undefined)
     for (const { name, description, input } of MEMORY_TOOLS)
-      tools[name] = tool(description, input as TObject, (given) => callMemoryTool(socket, name, given));
+      tools[name] = tool(description, input as TObject, (args) => callMemoryTool(socket, name, args));
   return tools;
 }
 
-function tool<T extends TObject>(says: string, input: T, run: (input: Static<T>) => ToolAnswer | Promise<ToolAnswer>): Tool {
+function tool<T extends TObject>(says: string, input: T, run: (input: Static<T>) => ToolOutput | Promise<ToolOutput>): Tool {
   return {
     says,
     input,
     run: async (value) => {
       if (!Check(input, value)) {
         const [first] = Errors(input, value);
-        return bad(`invalid arguments: ${first?.instancePath ?? ''} ${first?.message ?? ''}`.replaceAll(/\s+/g, ' '));
+        return failure(`invalid arguments: ${first?.instancePath ?? ''} ${first?.message ?? ''}`.replaceAll(/\s+/g, ' '));
       }
       try {
         const { ok, text } = await run(value);
-        return { ok, text: cut(text) };
+        return { ok, text: truncateMiddle(text) };
       } catch (error) {
-        return bad(wordsOf(error as NodeJS.ErrnoException));
+        return failure(formatToolError(error as NodeJS.ErrnoException));
       }
     },
   };
 }
 
-const good = (text: string): ToolAnswer => ({ ok: true, text });
-const bad = (text: string): ToolAnswer => ({ ok: false, text: cut(text) });
+const success = (text: string): ToolOutput => ({ ok: true, text });
+const failure = (text: string): ToolOutput => ({ ok: false, text: truncateMiddle(text) });
 
-function cut(text: string): string {
-  if (text.length <= ANSWER_CHARS_MAX) return text;
-  const half = ANSWER_CHARS_MAX / 2;
-  return `${text.slice(0, half)}\n[${text.length - ANSWER_CHARS_MAX} characters left out]\n${text.slice(-half)}`;
+function truncateMiddle(text: string): string {
+  if (text.length <= RESULT_CHARS_MAX) return text;
+  const half = RESULT_CHARS_MAX / 2;
+  return `${text.slice(0, half)}\n[${text.length - RESULT_CHARS_MAX} characters left out]\n${text.slice(-half)}`;
 }
 
-class Refused extends Error {}
+class ToolError extends Error {}
 
-function wordsOf(error: NodeJS.ErrnoException): string {
+function formatToolError(error: NodeJS.ErrnoException): string {
   if (error.code === 'ENOENT') return 'there is no such file';
   if (error.code === 'EISDIR' || error.code === 'ERR_FS_EISDIR') return 'that is a directory, not a file';
-  return error instanceof Refused ? error.message : `it failed: ${error.code ?? error.message}`;
+  return error instanceof ToolError ? error.message : `it failed: ${error.code ?? error.message}`;
 }
 
 /** Resolves `path`, which need not exist yet, through symbolic links. Throws if the result is outside `root` or inside `.git`. */
-function inside(root: string, path: string): string {
+function resolveInside(root: string, path: string): string {
   const wanted = resolve(root, path);
-  let known = wanted;
+  let existing = wanted;
   const rest: string[] = [];
   let real: string | null = null;
   while (real === null) {
     try {
-      real = realpathSync(known);
+      real = realpathSync(existing);
     } catch {
       // A write through a dangling link would create its target, which could be anywhere.
-      if (lstatSync(known, { throwIfNoEntry: false })?.isSymbolicLink() === true)
-        throw new Refused(`${path} is a broken symbolic link`);
-      rest.unshift(basename(known));
-      known = dirname(known);
+      if (lstatSync(existing, { throwIfNoEntry: false })?.isSymbolicLink() === true)
+        throw new ToolError(`${path} is a broken symbolic link`);
+      rest.unshift(basename(existing));
+      existing = dirname(existing);
     }
   }
-  const place = join(real, ...rest);
-  const steps = relative(root, place).split(sep);
-  if (steps[0] === '..' || (place !== root && !place.startsWith(root + sep)))
-    throw new Refused(`${path} is outside the repository`);
-  if (steps.includes('.git')) throw new Refused(`${path} belongs to git`);
-  return place;
+  const resolved = join(real, ...rest);
+  const segments = relative(root, resolved).split(sep);
+  if (segments[0] === '..' || (resolved !== root && !resolved.startsWith(root + sep)))
+    throw new ToolError(`${path} is outside the repository`);
+  if (segments.includes('.git')) throw new ToolError(`${path} belongs to git`);
+  return resolved;
 }
 
 /** Calls `visit` for each file in name order until it returns false. Returns true if it stopped early. Does not follow links. */
 function walk(directory: string, visit: (file: string) => boolean): boolean {
   for (const entry of readdirSync(directory, { withFileTypes: true }).toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    if (PASSED_OVER.has(entry.name)) continue;
+    if (SKIPPED_NAMES.has(entry.name)) continue;
     const path = join(directory, entry.name);
     if (entry.isDirectory() ? walk(path, visit) : entry.isFile() && !visit(path)) return true;
   }
   return false;
 }
 
-function textAt(file: string): string {
+function readTextFile(file: string): string {
   const found = statSync(file);
-  if (!found.isFile()) throw new Refused('it is not a regular file');
+  if (!found.isFile()) throw new ToolError('it is not a regular file');
   const { size } = found;
-  if (size > FILE_BYTES_MAX) throw new Refused(`it has ${size} bytes, over ${FILE_BYTES_MAX}`);
+  if (size > FILE_BYTES_MAX) throw new ToolError(`it has ${size} bytes, over ${FILE_BYTES_MAX}`);
   const bytes = readFileSync(file);
-  if (bytes.includes(0)) throw new Refused('it is not a text file');
+  if (bytes.includes(0)) throw new ToolError('it is not a text file');
   return bytes.toString('utf8');
 }
 
-function readable(file: string): string | null {
+function tryReadTextFile(file: string): string | null {
   try {
-    return textAt(file);
+    return readTextFile(file);
   } catch {
     return null;
   }
 }
 
-function shell(line: string, cwd: string, { env, signal }: Workshop): Promise<ToolAnswer> {
+function runCheckCommand(line: string, cwd: string, { env, signal }: ToolContext): Promise<ToolOutput> {
   return new Promise((settle) => {
     const options = {
       cwd,
@@ -245,8 +245,8 @@ function shell(line: string, cwd: string, { env, signal }: Workshop): Promise<To
       killSignal: 'SIGKILL' as const,
     };
     execFile('sh', ['-c', line], options, (error, stdout, stderr) => {
-      const said = `${stdout}\n${stderr}`.trim();
-      settle(error === null ? good(said) : bad(`${line} failed (${error.code ?? error.signal ?? error.message}):\n${said}`));
+      const output = `${stdout}\n${stderr}`.trim();
+      settle(error === null ? success(output) : failure(`${line} failed (${error.code ?? error.signal ?? error.message}):\n${output}`));
     });
   });
 }

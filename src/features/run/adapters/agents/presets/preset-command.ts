@@ -11,7 +11,7 @@ export function presetArgv(preset: Preset, flags: readonly string[]): string[] {
   return [...preset.command, ...defaults.flatMap(({ args }) => args), ...flags, ...preset.message];
 }
 
-export interface Start {
+export interface PresetLaunchContext {
   /** The last arguments: the preset's `message` or its `longMessage`. */
   readonly message: readonly string[];
   readonly sandbox: work.RunSpec['sandbox'];
@@ -28,13 +28,13 @@ export interface Start {
 export function presetCommand(
   preset: Preset,
   agent: Pick<work.AgentSpec, 'argv' | 'resume'>,
-  start: Start,
+  start: PresetLaunchContext,
 ): { readonly argv: string[]; readonly env: Record<string, string> } {
   const flags = storedFlags(preset, agent.argv);
   const env: Record<string, string> = {};
   const { budgetFlag, fileFlag } = preset;
   // The last occurrence of the flag wins, so add it only if the user has not set a lower cap.
-  if (budgetFlag !== undefined && start.usd !== '' && Number(start.usd) > 0 && !(valueOf(budgetFlag, flags) <= Number(start.usd)))
+  if (budgetFlag !== undefined && start.usd !== '' && Number(start.usd) > 0 && !(numericFlagValue(budgetFlag, flags) <= Number(start.usd)))
     flags.push(budgetFlag, start.usd);
   if (fileFlag !== undefined) flags.push(...start.files.map((file) => `${fileFlag}=${file}`));
   for (const option of preset.options) {
@@ -60,7 +60,7 @@ function storedFlags({ command, message, released }: Preset, argv: readonly stri
   return flags;
 }
 
-function applies({ when = 'starting' }: PresetOption, start: Start): boolean {
+function applies({ when = 'starting' }: PresetOption, start: PresetLaunchContext): boolean {
   if (when === 'sandboxed' || when === 'unsandboxed') return (start.sandbox === 'full') === (when === 'sandboxed');
   if (when === 'resuming') return start.isResuming;
   if (when === 'no-repository') return !start.isRepository;
@@ -81,7 +81,7 @@ function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly
 }
 
 /** Returns the numeric value of the flag's last occurrence, or NaN if it is absent. */
-function valueOf(name: string, flags: readonly string[]): number {
+function numericFlagValue(name: string, flags: readonly string[]): number {
   const at = flags.findLastIndex((flag) => flag === name || flag.startsWith(`${name}=`));
   return at < 0 ? Number.NaN : Number(flags[at] === name ? flags[at + 1] : flags[at]!.slice(name.length + 1));
 }

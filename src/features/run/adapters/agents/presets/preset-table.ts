@@ -97,21 +97,21 @@ export interface StateFolder {
 
 export const PRESETS: readonly Preset[] = rows as readonly unknown[] as readonly Preset[];
 
-export function presetOf(name: string): Preset | undefined {
+export function findPreset(name: string): Preset | undefined {
   return PRESETS.find((row) => row.name === name);
 }
 
 /** Returns the preset whose variables and state folders an agent uses: its own, or that of the program in an `acp:` command. */
-export function presetBehind({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
-  return kind === 'preset' ? presetOf(basename(argv[0]!)) : kind === 'acp' ? presetOf(acpPresetName(argv) ?? '') : undefined;
+export function presetForAgent({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
+  return kind === 'preset' ? findPreset(basename(argv[0]!)) : kind === 'acp' ? findPreset(acpPresetName(argv) ?? '') : undefined;
 }
 
 /**
  * Returns the preset that a user's shell command starts, as in `claude -p {prompt}`. The program needs its login in that case
  * too.
  */
-export function presetStartedBy({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
+export function presetInShellCommand({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
   if (kind !== 'shell') return undefined;
   const commands = (argv[2] ?? '').matchAll(/(?:^|[;&|(\n])\s*(?:(?:exec|env|timeout \S+|\w+=\S*)\s+)*([^\s;&|()]+)/g);
-  return [...commands].map(([, program]) => presetOf(basename(program!))).find((preset) => preset !== undefined);
+  return [...commands].map(([, program]) => findPreset(basename(program!))).find((preset) => preset !== undefined);
 }

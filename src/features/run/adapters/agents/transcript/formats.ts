@@ -53,8 +53,8 @@ const FORMATS: Partial<Record<work.AgentSpec['usage'], (sink: Sink) => (event: F
   'copilot-jsonl': copilot,
   'qwen-stream-json': claude,
   'pi-jsonl': pi,
-  'skein-jsonl': ownLines,
-  'acp-jsonl': ownLines,
+  'skein-jsonl': skeinLines,
+  'acp-jsonl': skeinLines,
 };
 
 function claude(sink: Sink): (event: Fields) => void {
@@ -87,13 +87,13 @@ function claude(sink: Sink): (event: Fields) => void {
     for (const denial of list(event.permission_denials).map(object))
       if (!denied.has(denial.tool_use_id)) sink.add({ ...toolCall(text(denial.tool_name), denial.tool_input), type: 'denial' });
     const failed = event.is_error === true || event.subtype !== 'success';
-    const said =
+    const resultText =
       text(event.result) ||
       text(object(event.error).message) ||
       list(event.errors).map(text).join('; ') ||
       (failed ? text(event.subtype) : '');
-    if (said.startsWith('[ede_diagnostic]')) return; // a dump of Claude Code's internal state after an interrupt
-    if (said.trim() !== last.trim()) sink.add({ type: failed ? 'error' : 'message', text: said });
+    if (resultText.startsWith('[ede_diagnostic]')) return; // a dump of Claude Code's internal state after an interrupt
+    if (resultText.trim() !== last.trim()) sink.add({ type: failed ? 'error' : 'message', text: resultText });
   };
 }
 
@@ -213,7 +213,7 @@ function pi(sink: Sink): (event: Fields) => void {
 }
 
 /** Handles the output of Skein's own programs: the model agent and the ACP client. */
-function ownLines(sink: Sink): (event: Fields) => void {
+function skeinLines(sink: Sink): (event: Fields) => void {
   return (event) => {
     const tool = text(event.tool);
     if (event.type === 'text') sink.add({ type: 'message', text: text(event.text) });

@@ -37,7 +37,7 @@ export class Normaliser {
 
   /** True when `flush` may return something. */
   get hasPending(): boolean {
-    return this.#message !== '' || this.#isText('stdout') || this.#isText('stderr');
+    return this.#message !== '' || this.#hasPartialText('stdout') || this.#hasPartialText('stderr');
   }
 
   /** Returns the entries that this chunk completes. */
@@ -51,7 +51,7 @@ export class Normaliser {
     }
     const end = text.lastIndexOf('\n');
     if (end >= 0) {
-      this.#block(name, stream.partial + text.slice(0, end));
+      this.#parseBlock(name, stream.partial + text.slice(0, end));
       stream.partial = '';
     }
     if (stream.partial === '') stream.isJson = name === 'stdout' && this.#json !== null && text[end + 1] === '{';
@@ -69,23 +69,23 @@ export class Normaliser {
    * is set.
    */
   flush(isEnd: boolean): TranscriptEntry[] {
-    for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#isText(name)) this.#endLine(name);
+    for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#hasPartialText(name)) this.#endLine(name);
     if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage(); // a secret split across two entries would not be masked
     return this.#take();
   }
 
-  #isText(name: StreamName): boolean {
+  #hasPartialText(name: StreamName): boolean {
     return this.#streams[name].partial !== '' && !this.#streams[name].isJson;
   }
 
   #endLine(name: StreamName): void {
-    this.#block(name, this.#streams[name].partial);
+    this.#parseBlock(name, this.#streams[name].partial);
     this.#streams[name].partial = '';
   }
 
-  #block(name: StreamName, block: string): void {
+  #parseBlock(name: StreamName, block: string): void {
     const json = name === 'stdout' ? this.#json : null;
-    if (json === null && this.#text === null) return this.#plain(name, block);
+    if (json === null && this.#text === null) return this.#addPlainText(name, block);
     const plain: string[] = [];
     for (const line of block.split('\n')) {
       this.lines += 1;
@@ -95,14 +95,14 @@ export class Normaliser {
         plain.push(line);
         continue;
       }
-      this.#plain(name, plain.splice(0).join('\n'));
+      this.#addPlainText(name, plain.splice(0).join('\n'));
       if (event !== null) json!(event);
       else this.#add(entry!);
     }
-    this.#plain(name, plain.join('\n'));
+    this.#addPlainText(name, plain.join('\n'));
   }
 
-  #plain(name: StreamName, text: string): void {
+  #addPlainText(name: StreamName, text: string): void {
     for (let start = 0; start < text.length;) {
       const limit = start + BLOCK_MAX;
       const lineEnd = limit >= text.length ? text.length : start + text.slice(start, limit).lastIndexOf('\n');

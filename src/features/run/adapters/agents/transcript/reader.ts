@@ -28,7 +28,7 @@ export class TranscriptReader {
    * cannot be read.
    */
   read(bytesMax: number = Infinity): TranscriptEvent[] {
-    const length = Math.min(bytesMax, sizeOf(this.#path) - this.#offset);
+    const length = Math.min(bytesMax, fileSize(this.#path) - this.#offset);
     if (length <= 0) return [];
     const buffer = Buffer.allocUnsafe(length);
     const file = openSync(this.#path, 'r');
@@ -46,10 +46,10 @@ export class TranscriptReader {
 
 /** Returns a reader that starts 512 KiB before the current end of the file. */
 export function recentReader(path: string): TranscriptReader {
-  return new TranscriptReader(path, Math.max(0, sizeOf(path) - RECENT_BYTES));
+  return new TranscriptReader(path, Math.max(0, fileSize(path) - RECENT_BYTES));
 }
 
-function sizeOf(path: string): number {
+function fileSize(path: string): number {
   return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 }
 

@@ -6,11 +6,11 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { work } from '../../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../../runtime/embedded/activity.ts';
 import { direct } from '../../../../../runtime/embedded/exec.ts';
-import { placesOf } from '../../../../../runtime/embedded/places.ts';
+import { repositoryPlaces } from '../../../../../runtime/embedded/places.ts';
 import { transcriptPath } from './events.ts';
 import { Normaliser } from './normaliser.ts';
 import { TranscriptReader } from './reader.ts';
-import { TRANSCRIPT_BYTES_MAX, transcribed } from './recorder.ts';
+import { TRANSCRIPT_BYTES_MAX, withTranscript } from './recorder.ts';
 import { TranscriptWriter } from './writer.ts';
 
 type Kind = work.AgentSpec['usage'];
@@ -30,12 +30,12 @@ function attempt(
 ) {
   const top = mkdtempSync(join(tmpdir(), 'skein-transcript-'));
   onTestFinished(() => rmSync(top, { recursive: true, force: true }));
-  const places = placesOf(top);
+  const places = repositoryPlaces(top);
   const task = { id: '../Fix it' };
   const path = transcriptPath(places, '1', { task: task.id, fence: 2, role });
   const payload = { run: '1', task, fence: 2, role, agent: { name: 'bot', kind: 'shell', usage } } as work.AgentPayload;
   const stop = new AbortController();
-  const activity = transcribed(
+  const activity = withTranscript(
     async (_payload, io) => {
       const options = { cwd: top, env: { PATH: process.env.PATH! }, timeoutMs: 60_000, keepBytes: 1024, outputBytesMax: 2 ** 26 };
       await io.exec(['echo', 'a helper command'], options);

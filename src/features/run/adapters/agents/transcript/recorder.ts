@@ -18,7 +18,7 @@ const IDLE_MS = 2_000; // after this much inactivity, an unfinished line or mess
  * Wraps `activity` to record the process that it starts with `onStdout`, which is the agent. `mask` hides secrets. It runs on
  * decoded text, so it also catches a secret that was escaped or split across lines in the raw stream.
  */
-export function transcribed(activity: AgentActivity, places: Places, mask?: (text: string) => string): AgentActivity {
+export function withTranscript(activity: AgentActivity, places: Places, mask?: (text: string) => string): AgentActivity {
   return async (payload, io) => {
     const { run, task, fence, role, agent } = payload;
     const writer = new TranscriptWriter(transcriptPath(places, run, { task: task.id, fence, role }), mask);

@@ -5,24 +5,24 @@
 import { existsSync } from 'node:fs';
 import { rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bytesAt, differing, manifestsIn, parentOf, textAt } from './files.ts';
-import { type Installer, type Installing, problem } from './request.ts';
-import { downloadProblem, homeOf, runTool, type Tool, type ToolResult } from './run-tool.ts';
-import { findInstallation, installOnce, keyOf } from './store.ts';
+import { readCheckoutBytes, changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
+import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
+import { downloadProblem, userHome, runPackageManager, type PackageManagerCommand, type PackageManagerResult } from './run-tool.ts';
+import { findInstallation, installOnce, installationKey } from './store.ts';
 
 export const provideCargo: Installer = async (request) => {
   const { clone } = request;
-  const manifests = manifestsIn(request, /(^|\/)Cargo\.(toml|lock)$/);
-  const changed = await differing(request, manifests);
+  const manifests = findManifests(request, /(^|\/)Cargo\.(toml|lock)$/);
+  const changed = await changedManifests(request, manifests);
   if (changed.length === 0) return {};
-  const directories = [...new Set(manifests.map(parentOf))];
+  const directories = [...new Set(manifests.map(parentDirectory))];
   const isBelow = (path: string, directory: string): boolean => directory === '' || path.startsWith(`${directory}/`);
   const roots: string[] = [];
   for (const root of directories.filter((each) => !directories.some((other) => other !== each && isBelow(each, other)))) {
-    const settings = await Promise.all(['config.toml', 'config'].map((name) => textAt(clone, join(root, '.cargo', name))));
+    const settings = await Promise.all(['config.toml', 'config'].map((name) => readCheckoutText(clone, join(root, '.cargo', name))));
     if (!/^\s*(directory|local-registry)\s*=/m.test(settings.join('\n'))) roots.push(root); // skip projects with vendored crates
   }
-  const key = keyOf(['cargo', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await textAt(clone, path)}`)))]);
+  const key = installationKey(['cargo', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`)))]);
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { CARGO_HOME: directory },
     directories: [directory],
@@ -30,9 +30,9 @@ export const provideCargo: Installer = async (request) => {
   const known = await findInstallation(request, key);
   if (known !== null) return using(known);
 
-  const home = request.env.CARGO_HOME ?? join(homeOf(request), '.cargo');
+  const home = request.env.CARGO_HOME ?? join(userHome(request), '.cargo');
   for (const root of roots.filter((each) => changed.some((path) => isBelow(path, each)))) {
-    const host = /^host: (\S+)/m.exec((await runTool(request, { argv: ['cargo', '-vV'], network: false })).stdout)?.[1];
+    const host = /^host: (\S+)/m.exec((await runPackageManager(request, { argv: ['cargo', '-vV'], network: false })).stdout)?.[1];
     if (host === undefined) return {}; // the checks will report a missing cargo, and any error unrelated to the cache
     const { ok, output } = await fetchCrates(request, root, {
       argv: ['--offline', '--target', host],
@@ -40,7 +40,7 @@ export const provideCargo: Installer = async (request) => {
       network: false,
     });
     if (ok || !output.includes('offline')) continue;
-    if (!request.online) return { problem: problem('needs-network', join(root, 'Cargo.toml'), output) };
+    if (!request.online) return { problem: dependencyProblem('needs-network', join(root, 'Cargo.toml'), output) };
     const installation = await installOnce(request, key, async (directory) => {
       for (const name of ['config.toml', 'config', 'credentials.toml', 'credentials'])
         if (existsSync(join(home, name))) await symlink(join(home, name), join(directory, name));
@@ -61,12 +61,12 @@ export const provideCargo: Installer = async (request) => {
  * Runs `cargo fetch` from outside the checkout, whose .cargo/config.toml could name a program to run. Restores the lock file
  * afterwards.
  */
-async function fetchCrates(request: Installing, root: string, tool: Tool): Promise<ToolResult> {
+async function fetchCrates(request: InstallContext, root: string, tool: PackageManagerCommand): Promise<PackageManagerResult> {
   const lock = join(request.clone, root, 'Cargo.lock');
-  const before = await bytesAt(request.clone, join(root, 'Cargo.lock'));
+  const before = await readCheckoutBytes(request.clone, join(root, 'Cargo.lock'));
   const argv = ['cargo', 'fetch', '--manifest-path', join(request.clone, root, 'Cargo.toml'), ...tool.argv];
   try {
-    return await runTool(request, { ...tool, argv, writable: [request.clone, ...(tool.writable ?? [])] });
+    return await runPackageManager(request, { ...tool, argv, writable: [request.clone, ...(tool.writable ?? [])] });
   } finally {
     await (before === null ? rm(lock, { force: true }) : writeFile(lock, before));
   }

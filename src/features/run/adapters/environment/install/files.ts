@@ -7,7 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { realPath, within } from '../../../../../runtime/embedded/paths.ts';
-import type { Installing } from './request.ts';
+import type { InstallContext } from './request.ts';
 
 export type Table = Readonly<Record<string, unknown>>;
 
@@ -15,10 +15,10 @@ export const table = (value: unknown): Table =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Table) : {};
 
 /** Returns the parent directory, or '' for a path at the root. */
-export const parentOf = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
+export const parentDirectory = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
 
 /** Reads a file under `top`, which must have its symbolic links resolved. Returns null if there is no such file. */
-export async function bytesAt(top: string, path: string): Promise<Buffer | null> {
+export async function readCheckoutBytes(top: string, path: string): Promise<Buffer | null> {
   try {
     const real = realPath(join(top, path));
     return real !== null && within(real, top) && statSync(real).isFile() ? await readFile(real) : null;
@@ -28,9 +28,9 @@ export async function bytesAt(top: string, path: string): Promise<Buffer | null>
 }
 
 /** Reads a file as text with LF line endings and no byte order mark, so that a checkout and a working tree compare equal. */
-export async function textAt(top: string, path: string): Promise<string | null> {
+export async function readCheckoutText(top: string, path: string): Promise<string | null> {
   return (
-    (await bytesAt(top, path))
+    (await readCheckoutBytes(top, path))
       ?.toString('utf8')
       .replace(/^\uFEFF/, '')
       .replaceAll('\r\n', '\n') ?? null
@@ -48,13 +48,13 @@ export function parseObject(text: string | null): Table | null {
 }
 
 /** Lists the checkout's files that match `name`, excluding test fixtures and vendored code. */
-export function manifestsIn({ files }: Installing, name: RegExp): string[] {
+export function findManifests({ files }: InstallContext, name: RegExp): string[] {
   return files.filter((path) => name.test(path) && !/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor|third_party)\//.test(path));
 }
 
 /** Returns the `paths` whose text differs between the checkout and the user's working tree. */
-export async function differing({ clone, repository }: Installing, paths: readonly string[]): Promise<string[]> {
-  const same = await Promise.all(paths.map(async (path) => (await textAt(clone, path)) === (await textAt(repository, path))));
+export async function changedManifests({ clone, repository }: InstallContext, paths: readonly string[]): Promise<string[]> {
+  const same = await Promise.all(paths.map(async (path) => (await readCheckoutText(clone, path)) === (await readCheckoutText(repository, path))));
   return paths.filter((_, at) => !same[at]);
 }
 

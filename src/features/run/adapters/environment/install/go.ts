@@ -4,17 +4,17 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { differing, manifestsIn, parentOf, textAt } from './files.ts';
-import { type Installer, problem } from './request.ts';
-import { downloadProblem, runTool } from './run-tool.ts';
-import { findInstallation, installOnce, keyOf } from './store.ts';
+import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
+import { type Installer, dependencyProblem } from './request.ts';
+import { downloadProblem, runPackageManager } from './run-tool.ts';
+import { findInstallation, installOnce, installationKey } from './store.ts';
 
 export const provideGo: Installer = async (request) => {
   const { clone } = request;
-  const manifests = manifestsIn(request, /(^|\/)go\.(mod|sum|work)$/);
-  const changed = new Set((await differing(request, manifests)).map(parentOf));
+  const manifests = findManifests(request, /(^|\/)go\.(mod|sum|work)$/);
+  const changed = new Set((await changedManifests(request, manifests)).map(parentDirectory));
   if (changed.size === 0) return {};
-  const key = keyOf(['go', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await textAt(clone, path)}`)))]);
+  const key = installationKey(['go', ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`)))]);
   const using = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { GOMODCACHE: directory },
     directories: [directory],
@@ -23,13 +23,13 @@ export const provideGo: Installer = async (request) => {
   if (known !== null) return using(known);
 
   const modules: string[] = [];
-  for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentOf))
+  for (const module of manifests.filter((path) => path.endsWith('go.mod')).map(parentDirectory))
     if (!existsSync(join(clone, module, 'vendor', 'modules.txt'))) modules.push(module);
   const list = ['go', 'list', '-buildvcs=false', '-deps', '-test', '-f', '{{""}}', './...'];
   const local = { GOTOOLCHAIN: 'local' };
   for (const module of modules.filter((each) => changed.has(each))) {
     const what = join(module, 'go.mod');
-    const { output } = await runTool(request, {
+    const { output } = await runPackageManager(request, {
       argv: list,
       cwd: join(clone, module),
       env: { ...local, GOPROXY: 'off' },
@@ -37,8 +37,8 @@ export const provideGo: Installer = async (request) => {
     });
     // The checks report any other error themselves.
     if (!output.includes('GOPROXY=off')) continue;
-    if (!request.online) return { problem: problem('needs-network', what, output) };
-    const settings = await runTool(request, {
+    if (!request.online) return { problem: dependencyProblem('needs-network', what, output) };
+    const settings = await runPackageManager(request, {
       argv: ['go', 'env', 'GOMODCACHE', 'GOPROXY'],
       env: local,
       network: false,
@@ -55,7 +55,7 @@ export const provideGo: Installer = async (request) => {
       };
       for (const each of modules) {
         const tool = { cwd: join(clone, each), writable: [directory], caches: [cache], env, network: true, logins: true };
-        const done = await runTool(request, { ...tool, argv: ['go', 'mod', 'download'] });
+        const done = await runPackageManager(request, { ...tool, argv: ['go', 'mod', 'download'] });
         if (!done.ok && changed.has(each)) return downloadProblem(join(each, 'go.mod'), done, true);
       }
       return null;

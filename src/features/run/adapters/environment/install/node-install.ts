@@ -9,11 +9,11 @@ import { ActivityError } from '../../../../../runtime/embedded/activity.ts';
 import { removeAll, within } from '../../../../../runtime/embedded/paths.ts';
 import { withoutSecrets } from '../credentials.ts';
 import { dependencyStamp } from '../languages.ts';
-import { bytesAt, parseObject, table, textAt } from './files.ts';
-import { type Declared, mentionedBy, type NodeProject, resolvePackage } from './node-project.ts';
-import { type DependencyProblem, type Installing, problem } from './request.ts';
-import { cacheHomeOf, downloadProblem, homeOf, runTool, type Tool } from './run-tool.ts';
-import { type Installation, installOnce, keyOf } from './store.ts';
+import { readCheckoutBytes, parseObject, table, readCheckoutText } from './files.ts';
+import { type DependencyDeclarations, allDependencyNames, type NodeProject, resolvePackage } from './node-project.ts';
+import { type DependencyProblem, type InstallContext, dependencyProblem } from './request.ts';
+import { userCacheDirectory, downloadProblem, userHome, runPackageManager, type PackageManagerCommand } from './run-tool.ts';
+import { type Installation, installOnce, installationKey } from './store.ts';
 
 /** Errors that network access would not fix. */
 const INVALID =
@@ -22,22 +22,22 @@ const INVALID =
 /**
  * Installs offline first, then online if needed and allowed. The resulting directory has the same layout as the repository root.
  */
-export async function installNodeProject(request: Installing, project: NodeProject, declared: Declared): Promise<Installation> {
+export async function installNodeProject(request: InstallContext, project: NodeProject, declared: DependencyDeclarations): Promise<Installation> {
   const what = join(project.root, 'package.json');
-  const refuse = (why: string): Installation => ({ ok: false, problem: problem('unsupported', what, why) });
+  const refuse = (why: string): Installation => ({ ok: false, problem: dependencyProblem('unsupported', what, why) });
   if (project.manager === 'bun' || project.manager === 'Yarn 2 or later') return refuse(`the project uses ${project.manager}`);
   if (declared.outside.length > 0) return refuse(`${declared.outside[0]} lies outside the repository`);
-  const inputs = await inputsOf(request, project, declared);
+  const inputs = await collectInstallInputs(request, project, declared);
   const stamp = await dependencyStamp(join(request.repository, project.root), request.env).catch(() => '');
-  const key = keyOf([project.manager, project.root, process.versions.modules, stamp, ...[...inputs].flat()]);
+  const key = installationKey([project.manager, project.root, process.versions.modules, stamp, ...[...inputs].flat()]);
   return installOnce(request, key, async (top) => {
-    const offline = await attempt(request, project, inputs, top, false);
-    return offline?.kind === 'needs-network' && request.online ? attempt(request, project, inputs, top, true) : offline;
+    const offline = await tryInstall(request, project, inputs, top, false);
+    return offline?.kind === 'needs-network' && request.online ? tryInstall(request, project, inputs, top, true) : offline;
   });
 }
 
 /** Collects the files that the package manager will see, by path. */
-async function inputsOf(request: Installing, project: NodeProject, declared: Declared): Promise<Map<string, string | Buffer>> {
+async function collectInstallInputs(request: InstallContext, project: NodeProject, declared: DependencyDeclarations): Promise<Map<string, string | Buffer>> {
   const inputs = new Map<string, string | Buffer>();
   for (const [directory, manifest] of declared.manifests) {
     if (manifest === null) continue;
@@ -45,29 +45,29 @@ async function inputsOf(request: Installing, project: NodeProject, declared: Dec
     // A workspace package's executables are linked only if they exist, and pnpm reads their first line, so provide stubs.
     for (const bin of typeof manifest.bin === 'string' ? [manifest.bin] : Object.values(table(manifest.bin))) {
       const path = typeof bin === 'string' ? posix.join(directory, bin) : '..';
-      const text = path.startsWith('..') ? null : await textAt(request.clone, path);
+      const text = path.startsWith('..') ? null : await readCheckoutText(request.clone, path);
       if (text !== null && !inputs.has(path)) inputs.set(path, `${/^#!.*/.exec(text)?.[0] ?? ''}\n`);
     }
   }
   for (const [path, bytes] of declared.files) inputs.set(path, bytes);
   // Take these from the user's tree. A change must not choose which registry receives the user's login, or add code that runs
   // with access to it.
-  const own = [
+  const userFiles = [
     '.npmrc',
     '.yarnrc',
     '.pnpmfile.cjs',
     ...(project.lock === null && project.manager === 'npm' ? ['package-lock.json'] : []),
   ];
-  for (const path of own.map((name) => join(project.root, name))) {
-    const bytes = await bytesAt(request.repository, path);
+  for (const path of userFiles.map((name) => join(project.root, name))) {
+    const bytes = await readCheckoutBytes(request.repository, path);
     if (bytes === null) inputs.delete(path);
     else inputs.set(path, bytes);
   }
   return inputs;
 }
 
-async function attempt(
-  request: Installing,
+async function tryInstall(
+  request: InstallContext,
   project: NodeProject,
   inputs: ReadonlyMap<string, string | Buffer>,
   top: string,
@@ -82,45 +82,45 @@ async function attempt(
   };
   // pnpm's workspace file can name a registry and code to load. Withhold the logins if a changed one may do so.
   const workspace = join(project.root, 'pnpm-workspace.yaml');
-  const [asked, trusted] = await Promise.all([request.clone, request.repository].map((tree) => textAt(tree, workspace)));
-  const logins = network && (asked === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(asked ?? ''));
+  const [proposed, trusted] = await Promise.all([request.clone, request.repository].map((tree) => readCheckoutText(tree, workspace)));
+  const logins = network && (proposed === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? ''));
   for (const [path, content] of inputs) await write(path, content, logins);
   // Yarn does not remove old packages when no dependencies are left, so start from an empty directory in that case.
   const isEmpty = project.members.every(
-    (member) => mentionedBy(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
+    (member) => allDependencyNames(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
   );
   for (const member of isEmpty ? [] : project.members)
     await copyModules(request, join(request.repository, member), join(top, member));
-  const before = await contentsOf(top);
+  const before = await scanInstallation(top);
 
-  const commands = await commandsOf(request, project, network);
+  const commands = await packageManagerCommands(request, project, network);
   const tool = { cwd: join(top, project.root), writable: [top], caches: commands.caches, env: commands.env, network };
-  const installed = await runTool(request, { ...tool, argv: commands.install, logins });
+  const installed = await runPackageManager(request, { ...tool, argv: commands.install, logins });
   const result = { ...installed, output: errorLines(installed.output).replaceAll(`${top}/`, '') };
   if (!result.ok)
-    return INVALID.test(result.output) ? problem('broken', what, result.output) : downloadProblem(what, result, network);
+    return INVALID.test(result.output) ? dependencyProblem('broken', what, result.output) : downloadProblem(what, result, network);
   for (const [path, content] of inputs) if (logins && isSettings(path)) await write(path, content, false);
 
-  const added = [...(await contentsOf(top)).packages].filter(
+  const added = [...(await scanInstallation(top)).packages].filter(
     ([path, found]) => before.packages.get(path)?.version !== found.version,
   );
   // Package managers silently drop an optional dependency that they cannot fetch, such as the binary of this platform.
   for (const [path, { name, binaries }] of network ? [] : added) {
     const found = binaries.map((binary) => resolvePackage(top, path, binary));
     if (found.length > 0 && found.every((each) => each === null))
-      return problem('needs-network', what, `${binaries[0]}, which ${name} needs, is not in the cache`);
+      return dependencyProblem('needs-network', what, `${binaries[0]}, which ${name} needs, is not in the cache`);
   }
   const unbuilt = [...new Set(added.flatMap(([, found]) => (found.hasInstallScript ? found.name : [])))];
   if (unbuilt.length > 0) {
-    const built = await runTool(request, { ...tool, argv: [...commands.rebuild, ...unbuilt] });
+    const built = await runPackageManager(request, { ...tool, argv: [...commands.rebuild, ...unbuilt] });
     if (!built.ok) return downloadProblem(what, { ...built, isMissing: false, output: errorLines(built.output) }, network);
   }
-  const escaping = (await contentsOf(top)).escaping.find((link) => !before.escaping.includes(link));
-  return escaping === undefined ? null : problem('unsupported', what, `${escaping}, which is outside the repository`);
+  const escaping = (await scanInstallation(top)).escaping.find((link) => !before.escaping.includes(link));
+  return escaping === undefined ? null : dependencyProblem('unsupported', what, `${escaping}, which is outside the repository`);
 }
 
 /** Copies `from/node_modules`, if there is one. Hard links would let an install script write to the user's files. */
-export async function copyModules(request: Installing, from: string, to: string): Promise<void> {
+export async function copyModules(request: InstallContext, from: string, to: string): Promise<void> {
   const source = await realpath(join(from, 'node_modules')).catch(() => null);
   if (source === null) return;
   await mkdir(to, { recursive: true });
@@ -138,14 +138,14 @@ export async function copyModules(request: Installing, from: string, to: string)
     });
 }
 
-interface Commands extends Required<Pick<Tool, 'caches' | 'env'>> {
+interface Commands extends Required<Pick<PackageManagerCommand, 'caches' | 'env'>> {
   /** The install command, with install scripts disabled. */
   readonly install: readonly string[];
   /** The command that runs the install scripts of the packages appended to it. */
   readonly rebuild: readonly string[];
 }
 
-async function commandsOf(request: Installing, project: NodeProject, network: boolean): Promise<Commands> {
+async function packageManagerCommands(request: InstallContext, project: NodeProject, network: boolean): Promise<Commands> {
   const { env } = request;
   const offline = network ? [] : ['--offline'];
   const common = {
@@ -163,10 +163,10 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
     const data =
       env.PNPM_HOME ??
       (process.platform === 'darwin'
-        ? join(homeOf(request), 'Library/pnpm')
-        : join(env.XDG_DATA_HOME ?? join(homeOf(request), '.local/share'), 'pnpm'));
+        ? join(userHome(request), 'Library/pnpm')
+        : join(env.XDG_DATA_HOME ?? join(userHome(request), '.local/share'), 'pnpm'));
     const store = /^\s*"?storeDir"?: ["']?(.+?)\/v\d+["']?,?$/m.exec(modules)?.[1] ?? join(data, 'store');
-    const cache = join(cacheHomeOf(request), 'pnpm');
+    const cache = join(userCacheDirectory(request), 'pnpm');
     const options = [
       `--config.store-dir=${store}`,
       ...(existsSync(cache) ? [`--config.cache-dir=${cache}`] : []),
@@ -199,7 +199,7 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
     const isRoot = process.platform === 'linux' && process.getuid?.() === 0 && env.XDG_CACHE_HOME === undefined;
     const cache =
       env.YARN_CACHE_FOLDER ??
-      (isRoot ? '/usr/local/share/.cache/yarn' : join(cacheHomeOf(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
+      (isRoot ? '/usr/local/share/.cache/yarn' : join(userCacheDirectory(request), process.platform === 'darwin' ? 'Yarn' : 'yarn'));
     const folder = usesCache && existsSync(cache) ? { YARN_CACHE_FOLDER: cache } : {};
     return {
       install: ['yarn', 'install', '--non-interactive', '--ignore-scripts', ...offline],
@@ -208,9 +208,9 @@ async function commandsOf(request: Installing, project: NodeProject, network: bo
       env: { ...common, ...folder },
     };
   }
-  const npmrc = await readFile(env.npm_config_userconfig ?? join(homeOf(request), '.npmrc'), 'utf8').catch(() => '');
-  const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m.exec(npmrc)?.[1]?.replace(/^~(?=\/)/, homeOf(request));
-  const cache = env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(homeOf(request), '.npm');
+  const npmrc = await readFile(env.npm_config_userconfig ?? join(userHome(request), '.npmrc'), 'utf8').catch(() => '');
+  const configured = /^cache\s*=\s*"?(.+?)"?\s*$/m.exec(npmrc)?.[1]?.replace(/^~(?=\/)/, userHome(request));
+  const cache = env.npm_config_cache ?? env.NPM_CONFIG_CACHE ?? configured ?? join(userHome(request), '.npm');
   const folder = usesCache && existsSync(cache) ? { npm_config_cache: cache } : {};
   return {
     install: ['npm', 'install', '--ignore-scripts', '--include=dev', ...offline],
@@ -240,13 +240,13 @@ interface InstalledPackage {
  * Scans an installation for its packages, by path, and for links to outside directories, which would expose their files to a
  * checkout.
  */
-async function contentsOf(top: string): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
+async function scanInstallation(top: string): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
   const packages = new Map<string, InstalledPackage>();
   const escaping: string[] = [];
   const visit = async (directory: string): Promise<void> => {
     const entries = await readdir(directory, { withFileTypes: true }).catch(() => []);
     const name = /node_modules\/((?:@[^/]+\/)?[^/@.-][^/]*)$/.exec(relative(top, directory))?.[1];
-    const manifest = name === undefined ? null : parseObject(await textAt(top, relative(top, join(directory, 'package.json'))));
+    const manifest = name === undefined ? null : parseObject(await readCheckoutText(top, relative(top, join(directory, 'package.json'))));
     if (name !== undefined && manifest !== null) {
       const scripts = table(manifest.scripts);
       packages.set(relative(top, directory), {

@@ -3,8 +3,8 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { compileGlob } from '../../../../../core/structures/glob.ts';
-import { bytesAt, parentOf, parseObject, type Table, table, textAt } from './files.ts';
-import type { Installing } from './request.ts';
+import { readCheckoutBytes, parentDirectory, parseObject, type Table, table, readCheckoutText } from './files.ts';
+import type { InstallContext } from './request.ts';
 
 /** A package, or a workspace of packages, that one command installs. */
 export interface NodeProject {
@@ -17,7 +17,7 @@ export interface NodeProject {
 }
 
 /** The dependency declarations of a project in one tree. */
-export interface Declared {
+export interface DependencyDeclarations {
   /**
    * Each package.json by directory, reduced to the fields that an installation reads. Null if it is missing or not valid JSON.
    */
@@ -44,15 +44,15 @@ const SETTINGS = ['peerDependenciesMeta', 'dependenciesMeta', 'overrides', 'reso
  */
 const IDENTITY = ['name', 'version', 'private', 'bin', 'packageManager'];
 
-export async function nodeProjects({ clone, files }: Installing): Promise<NodeProject[]> {
-  const directories = files.filter((path) => posix.basename(path) === 'package.json').map(parentOf);
+export async function nodeProjects({ clone, files }: InstallContext): Promise<NodeProject[]> {
+  const directories = files.filter((path) => posix.basename(path) === 'package.json').map(parentDirectory);
   const projects: (NodeProject & { members: string[]; includes(directory: string): boolean })[] = [];
   for (const directory of directories.toSorted((a, b) => a.length - b.length || (a < b ? -1 : 1))) {
     const owner = projects.findLast((project) => project.includes(directory));
     if (owner !== undefined) owner.members.push(directory);
     else if (!/(^|\/)(_{0,2}fixtures?_{0,2}|testdata|vendor)(\/|$)/.test(directory)) {
-      const manifest = parseObject(await textAt(clone, join(directory, 'package.json'))) ?? {};
-      const workspace = await textAt(clone, join(directory, 'pnpm-workspace.yaml'));
+      const manifest = parseObject(await readCheckoutText(clone, join(directory, 'package.json'))) ?? {};
+      const workspace = await readCheckoutText(clone, join(directory, 'pnpm-workspace.yaml'));
       const globs =
         workspace === null ? (table(manifest.workspaces).packages ?? manifest.workspaces) : await pnpmPackages(workspace);
       const locks = LOCKS.filter(([name]) => files.includes(join(directory, name)));
@@ -92,12 +92,12 @@ function matcher(root: string, patterns: readonly string[]): (directory: string)
 }
 
 /** Reads a project's declarations from `top`, which is the checkout or the user's working tree. */
-export async function readDeclared(top: string, project: NodeProject): Promise<Declared> {
+export async function readDeclared(top: string, project: NodeProject): Promise<DependencyDeclarations> {
   const manifests = new Map<string, Table | null>();
   const files = new Map<string, Buffer>();
   const outside: string[] = [];
   const add = async (path: string): Promise<boolean> => {
-    const bytes = await bytesAt(top, path);
+    const bytes = await readCheckoutBytes(top, path);
     if (bytes !== null) files.set(path, bytes);
     return bytes !== null;
   };
@@ -108,7 +108,7 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
   };
   const directories = new Set(project.members);
   for (const directory of directories) {
-    const manifest = parseObject(await textAt(top, join(directory, 'package.json')));
+    const manifest = parseObject(await readCheckoutText(top, join(directory, 'package.json')));
     const fields = Object.entries(manifest ?? {}).filter(([name]) =>
       [SECTIONS, SETTINGS, IDENTITY].some((names) => names.includes(name)),
     );
@@ -135,7 +135,7 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
 }
 
 /** Flattens the declarations into a set of comparable entries. A change to any of them requires a new installation. */
-export function entriesOf({ manifests, files }: Declared, project: NodeProject): Set<string> {
+export function declarationEntries({ manifests, files }: DependencyDeclarations, project: NodeProject): Set<string> {
   const entries = new Set<string>();
   for (const [directory, manifest] of manifests) {
     if (manifest === null) continue;
@@ -166,18 +166,18 @@ export function entriesOf({ manifests, files }: Declared, project: NodeProject):
 }
 
 /** Returns the names in `dependencies` and `devDependencies`. */
-export function requiredBy(manifest: Table | null | undefined): string[] {
+export function requiredDependencies(manifest: Table | null | undefined): string[] {
   return Object.keys({ ...table(manifest?.dependencies), ...table(manifest?.devDependencies) });
 }
 
 /** Returns the names in all dependency sections, including optional and peer dependencies. */
-export function mentionedBy(manifest: Table | null | undefined): string[] {
+export function allDependencyNames(manifest: Table | null | undefined): string[] {
   return SECTIONS.flatMap((section) => Object.keys(table(manifest?.[section])));
 }
 
 /** Resolves the package `name` from `directory` as Node would, searching no higher than `top`. Returns its directory or null. */
 export function resolvePackage(top: string, directory: string, name: string): string | null {
-  for (let at = directory; ; at = parentOf(at)) {
+  for (let at = directory; ; at = parentDirectory(at)) {
     const path = join(top, at, 'node_modules', name);
     if (existsSync(path)) return path;
     if (at === '') return null;

@@ -9,7 +9,7 @@ export const PYTHON_MANIFEST: RegExp =
 export const REQUIRED = '';
 
 /** Requirements by group. Throws when the file is not valid TOML. */
-export async function requirementsOf(path: string, text: string): Promise<Map<string, string[]>> {
+export async function parseRequirements(path: string, text: string): Promise<Map<string, string[]>> {
   const name = posix.basename(path);
   if (name.endsWith('.txt')) return new Map([[name === 'requirements.txt' ? REQUIRED : name, requirementLines(text)]]);
   if (name === 'setup.cfg')

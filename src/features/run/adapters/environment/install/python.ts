@@ -4,11 +4,11 @@
  */
 import { delimiter, join } from 'node:path';
 import { languageEnv } from '../languages.ts';
-import { differing, manifestsIn, parentOf, textAt } from './files.ts';
-import { PYTHON_MANIFEST, REQUIRED, requirementsOf } from './python-requirements.ts';
-import { type Installer, type Installing, problem } from './request.ts';
-import { downloadProblem, runTool, type ToolResult } from './run-tool.ts';
-import { installOnce, keyOf } from './store.ts';
+import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
+import { PYTHON_MANIFEST, REQUIRED, parseRequirements } from './python-requirements.ts';
+import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
+import { downloadProblem, runPackageManager, type PackageManagerResult } from './run-tool.ts';
+import { installOnce, installationKey } from './store.ts';
 
 /**
  * A Python script that prints one character per requirement argument: 1 if it is met, 0 if not, ? if it does not parse. It then
@@ -39,11 +39,11 @@ interface Group {
 export const providePython: Installer = async (request) => {
   if (/\b(pip3?|uv|poetry|pdm)\b[^;&|]*\s(install|sync)\b/.test(request.setup ?? '')) return {};
   const groups: Group[] = [];
-  for (const path of await differing(request, manifestsIn(request, PYTHON_MANIFEST))) {
-    const users = await textAt(request.repository, path);
-    const before = await requirementsOf(path, users ?? '').catch(() => new Map<string, string[]>());
-    const after = await requirementsOf(path, (await textAt(request.clone, path)) ?? '').catch((error: Error) => error);
-    if (after instanceof Error) return { problem: problem('broken', path, after.message) };
+  for (const path of await changedManifests(request, findManifests(request, PYTHON_MANIFEST))) {
+    const users = await readCheckoutText(request.repository, path);
+    const before = await parseRequirements(path, users ?? '').catch(() => new Map<string, string[]>());
+    const after = await parseRequirements(path, (await readCheckoutText(request.clone, path)) ?? '').catch((error: Error) => error);
+    if (after instanceof Error) return { problem: dependencyProblem('broken', path, after.message) };
     const isSide = /(^|\/)(docs?|examples?|benchmarks?)\//.test(path);
     for (const [name, list] of after) {
       const old = before.get(name) ?? [];
@@ -54,11 +54,11 @@ export const providePython: Installer = async (request) => {
   if (groups.length === 0) return {};
 
   const what = groups[0]!.path;
-  const { extra } = await languageEnv(request.clone, request.repository, parentOf(what), request.prepared, request.env);
+  const { extra } = await languageEnv(request.clone, request.repository, parentDirectory(what), request.prepared, request.env);
   const python = extra.VIRTUAL_ENV === undefined ? 'python3' : join(extra.VIRTUAL_ENV, 'bin', 'python');
   const asked = [...new Set(groups.flatMap(({ before, added }) => [...before, ...added]))];
-  const answer = await runTool(request, { argv: [python, '-c', SATISFIED, ...asked], network: false });
-  if (!answer.ok) return { problem: problem('unsupported', what, answer.output) };
+  const answer = await runPackageManager(request, { argv: [python, '-c', SATISFIED, ...asked], network: false });
+  if (!answer.ok) return { problem: dependencyProblem('unsupported', what, answer.output) };
   const isUnmet = (requirement: string): boolean => answer.stdout[asked.indexOf(requirement)] === '0';
   // An optional group is considered in use if the user's environment meets its previous requirements. A new one counts if its
   // path contains "test".
@@ -71,11 +71,11 @@ export const providePython: Installer = async (request) => {
   );
   if (missing.length === 0) return { notes };
   const local = missing.find((requirement) => /@\s*(file:|[./{$])/.test(requirement));
-  if (local !== undefined) return { notes, problem: problem('unsupported', what, `${local} is a local path`) };
+  if (local !== undefined) return { notes, problem: dependencyProblem('unsupported', what, `${local} is a local path`) };
 
   // Use the real interpreter, because pyenv's shim would rewrite its own directory after running pip.
   const interpreter = answer.stdout.split('\n')[1] ?? python;
-  const key = keyOf(['python', answer.stdout.slice(asked.length), ...missing]);
+  const key = installationKey(['python', answer.stdout.slice(asked.length), ...missing]);
   const installation = await installOnce(request, key, async (directory) => {
     const offline = await install(request, interpreter, directory, missing, false);
     const done =
@@ -90,22 +90,22 @@ export const providePython: Installer = async (request) => {
 };
 
 async function install(
-  request: Installing,
+  request: InstallContext,
   python: string,
   target: string,
   requirements: readonly string[],
   network: boolean,
-): Promise<ToolResult> {
-  const run = async (program: readonly string[], offline: string): Promise<ToolResult> => {
+): Promise<PackageManagerResult> {
+  const run = async (program: readonly string[], offline: string): Promise<PackageManagerResult> => {
     const argv = [...program, '--quiet', '--upgrade', '--target', target, ...(network ? [] : [offline])];
     const tool = { writable: [target], env: { PIP_DISABLE_PIP_VERSION_CHECK: '1', PIP_RETRIES: '1' }, network };
     // Building from source runs the package's code, which must not see the user's logins.
-    const wheels = await runTool(request, {
+    const wheels = await runPackageManager(request, {
       ...tool,
       argv: [...argv, '--only-binary', ':all:', '--', ...requirements],
       logins: network && !requirements.some((each) => each.includes('@')),
     });
-    return wheels.ok || !network ? wheels : runTool(request, { ...tool, argv: [...argv, '--', ...requirements] });
+    return wheels.ok || !network ? wheels : runPackageManager(request, { ...tool, argv: [...argv, '--', ...requirements] });
   };
   const pip = await run([python, '-m', 'pip', 'install'], '--no-index');
   return pip.output.includes('No module named pip') ? run(['uv', 'pip', 'install', '--python', python], '--offline') : pip;

@@ -53,7 +53,7 @@ export interface TreeDependencies {
 }
 
 /** A request with its defaults applied and its paths resolved. */
-export interface Installing extends DependencyRequest {
+export interface InstallContext extends DependencyRequest {
   readonly env: NonNullable<DependencyRequest['env']>;
   /** The checkout's files, relative to its root, down to the depth at which projects are searched for. */
   readonly files: readonly string[];
@@ -61,14 +61,14 @@ export interface Installing extends DependencyRequest {
   readonly copies?: PrivateCopies;
 }
 
-export type Installer = (request: Installing) => Promise<Partial<TreeDependencies>>;
+export type Installer = (request: InstallContext) => Promise<Partial<TreeDependencies>>;
 
 const OUTPUT_MAX = 1_200;
 
 /**
  * Builds a problem with a suggested fix. `what` names the manifest or project, and `why` is the tool's output or an explanation.
  */
-export function problem(kind: DependencyProblem['kind'], what: string, why: string, online = false): DependencyProblem {
+export function dependencyProblem(kind: DependencyProblem['kind'], what: string, why: string, online = false): DependencyProblem {
   const subject = `the dependencies of ${what.slice(0, 300)}`;
   const head = {
     broken: `${subject} cannot be installed`,

@@ -7,9 +7,9 @@ import { ActivityError } from '../../../../../runtime/embedded/activity.ts';
 import { removeAll } from '../../../../../runtime/embedded/paths.ts';
 import { registryConfiguration, withoutSecrets } from '../credentials.ts';
 import { childEnv } from '../env.ts';
-import { type DependencyProblem, type Installing, problem } from './request.ts';
+import { type DependencyProblem, type InstallContext, dependencyProblem } from './request.ts';
 
-export interface Tool {
+export interface PackageManagerCommand {
   readonly argv: readonly string[];
   /** Default: an empty directory. */
   readonly cwd?: string;
@@ -25,7 +25,7 @@ export interface Tool {
   readonly logins?: boolean;
 }
 
-export interface ToolResult {
+export interface PackageManagerResult {
   readonly ok: boolean;
   /** True when the program is not installed. */
   readonly isMissing: boolean;
@@ -40,15 +40,15 @@ const SETTING =
 const UNREACHABLE =
   /ENOTFOUND|EAI_AGAIN|ECONN|ETIMEDOUT|E(NET|HOST)UNREACH|timed.out|\bE?(40[137]|429|50[0234])\b|FETCH_(40[13]|5)|ENEEDAUTH|certificate|_CERT_|trouble with your network|dial tcp|resolve (host|proxy)|(n't|not|failed to) connect|NewConnectionError|ProxyError|network (error|failure)|dns error/i;
 
-export const homeOf = ({ env }: Installing): string => env.HOME ?? homedir();
-export const cacheHomeOf = (request: Installing): string =>
-  request.env.XDG_CACHE_HOME || join(homeOf(request), process.platform === 'darwin' ? 'Library/Caches' : '.cache');
+export const userHome = ({ env }: InstallContext): string => env.HOME ?? homedir();
+export const userCacheDirectory = (request: InstallContext): string =>
+  request.env.XDG_CACHE_HOME || join(userHome(request), process.platform === 'darwin' ? 'Library/Caches' : '.cache');
 
-export async function runTool(request: Installing, tool: Tool): Promise<ToolResult> {
+export async function runPackageManager(request: InstallContext, tool: PackageManagerCommand): Promise<PackageManagerResult> {
   const temp = await realpath(await mkdtemp(join(tmpdir(), 'skein-install-')));
   try {
     const logins = tool.logins === true;
-    const npmrc = request.env.npm_config_userconfig ?? request.env.NPM_CONFIG_USERCONFIG ?? join(homeOf(request), '.npmrc');
+    const npmrc = request.env.npm_config_userconfig ?? request.env.NPM_CONFIG_USERCONFIG ?? join(userHome(request), '.npmrc');
     if (!logins) await writeFile(join(temp, 'npmrc'), withoutSecrets(await readFile(npmrc, 'utf8').catch(() => '')));
     const settings = Object.entries(request.env).filter(
       (entry): entry is [string, string] =>
@@ -74,7 +74,7 @@ export async function runTool(request: Installing, tool: Tool): Promise<ToolResu
         writable: [temp, ...(tool.writable ?? [])],
         readable: [request.clone, request.repository, ...caches, ...(logins ? registryConfiguration(request.env) : [])],
         layers: caches,
-        home: homeOf(request),
+        home: userHome(request),
         network: tool.network,
       },
       ...(request.signal === undefined ? {} : { signal: request.signal }),
@@ -95,7 +95,7 @@ export async function runTool(request: Installing, tool: Tool): Promise<ToolResu
 }
 
 /** Classifies a failed download. Offline, a package that does not exist is indistinguishable from one that is not cached. */
-export function downloadProblem(what: string, result: ToolResult, network: boolean): DependencyProblem {
-  if (result.isMissing) return problem('unsupported', what, result.output);
-  return problem(network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network', what, result.output, network);
+export function downloadProblem(what: string, result: PackageManagerResult, network: boolean): DependencyProblem {
+  if (result.isMissing) return dependencyProblem('unsupported', what, result.output);
+  return dependencyProblem(network && !UNREACHABLE.test(result.output) ? 'broken' : 'needs-network', what, result.output, network);
 }

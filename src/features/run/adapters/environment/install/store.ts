@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { lstat, lutimes, mkdir, mkdtemp, readdir, readlink, realpath, rm, symlink } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { removeAll } from '../../../../../runtime/embedded/paths.ts';
-import type { DependencyProblem, Installing } from './request.ts';
+import type { DependencyProblem, InstallContext } from './request.ts';
 
 export type Installation =
   | { readonly ok: true; readonly directory: string }
@@ -25,14 +25,14 @@ const UNUSED_MS_MAX = 14 * DAY_MS;
  */
 const KEPT_MAX = 4;
 
-export function keyOf(inputs: Iterable<string | Uint8Array>): string {
+export function installationKey(inputs: Iterable<string | Uint8Array>): string {
   const hash = createHash('sha256').update(`${process.platform} ${process.arch}`);
   for (const input of inputs) hash.update(`\0${input.length}\0`).update(input);
   return hash.digest('hex').slice(0, 32);
 }
 
 /** Returns the directory of a finished installation and marks it as used, or returns null. */
-export async function findInstallation({ prepared }: Installing, key: string): Promise<string | null> {
+export async function findInstallation({ prepared }: InstallContext, key: string): Promise<string | null> {
   const link = join(prepared, 'installed', key);
   const directory = await realpath(link).catch(() => null);
   if (directory !== null) await lutimes(link, new Date(), new Date()).catch(() => undefined);
@@ -42,7 +42,7 @@ export async function findInstallation({ prepared }: Installing, key: string): P
 const building = new Map<string, Promise<unknown>>();
 
 /** Builds the installation unless it exists. Failures are not cached. */
-export async function installOnce(request: Installing, key: string, build: Build): Promise<Installation> {
+export async function installOnce(request: InstallContext, key: string, build: Build): Promise<Installation> {
   const link = join(request.prepared, 'installed', key);
   // Callers with the same key run one at a time rather than sharing a promise, because their network access may differ and one
   // may be cancelled.
@@ -59,18 +59,18 @@ export async function installOnce(request: Installing, key: string, build: Build
   }
 }
 
-async function publish(home: string, key: string, build: Build): Promise<Installation> {
-  await mkdir(home, { recursive: true });
-  await prune(home);
-  const directory = await realpath(await mkdtemp(join(home, `${key}-`)));
+async function publish(storeDirectory: string, key: string, build: Build): Promise<Installation> {
+  await mkdir(storeDirectory, { recursive: true });
+  await prune(storeDirectory);
+  const directory = await realpath(await mkdtemp(join(storeDirectory, `${key}-`)));
   let published: string | null = null;
   try {
     const problem = await build(directory);
     if (problem !== null) return { ok: false, problem };
-    await symlink(basename(directory), join(home, key)).catch((error: NodeJS.ErrnoException) => {
+    await symlink(basename(directory), join(storeDirectory, key)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error; // EEXIST means that another process published first
     });
-    published = await realpath(join(home, key));
+    published = await realpath(join(storeDirectory, key));
     return { ok: true, directory: published };
   } finally {
     if (published !== directory) removeAll(directory);
@@ -78,20 +78,20 @@ async function publish(home: string, key: string, build: Build): Promise<Install
 }
 
 /** Removes unused installations, dangling links and the leftovers of crashed installations. */
-async function prune(home: string): Promise<void> {
+async function prune(storeDirectory: string): Promise<void> {
   const entries = await Promise.all(
-    (await readdir(home)).map(async (name) => ({
+    (await readdir(storeDirectory)).map(async (name) => ({
       name,
-      ageMs: Date.now() - ((await lstat(join(home, name)).catch(() => null))?.mtimeMs ?? Date.now()),
-      target: await readlink(join(home, name)).catch(() => null),
+      ageMs: Date.now() - ((await lstat(join(storeDirectory, name)).catch(() => null))?.mtimeMs ?? Date.now()),
+      target: await readlink(join(storeDirectory, name)).catch(() => null),
     })),
   );
   const used = new Set<string | null>();
   for (const { name, ageMs, target } of entries.filter((entry) => entry.target !== null).toSorted((a, b) => a.ageMs - b.ageMs)) {
     const isWanted = ageMs < DAY_MS || (ageMs < UNUSED_MS_MAX && used.size < KEPT_MAX);
-    if (isWanted && (await realpath(join(home, name)).catch(() => null)) !== null) used.add(target);
-    else await rm(join(home, name), { force: true });
+    if (isWanted && (await realpath(join(storeDirectory, name)).catch(() => null)) !== null) used.add(target);
+    else await rm(join(storeDirectory, name), { force: true });
   }
   for (const { name, ageMs, target } of entries)
-    if (target === null && !used.has(name) && ageMs > DAY_MS) removeAll(join(home, name));
+    if (target === null && !used.has(name) && ageMs > DAY_MS) removeAll(join(storeDirectory, name));
 }

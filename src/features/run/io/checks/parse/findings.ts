@@ -38,9 +38,9 @@ export function readFindings(text: string): string[] {
       add('', line.slice('error '.length));
       continue;
     }
-    const place = /^\s*(?:-->|[,╭]-\[|╭─\[)\s*([^\]]+?):\d+:\d+\]?/.exec(line);
-    if (place !== null && message !== '') {
-      add(place[1]!, message);
+    const location = /^\s*(?:-->|[,╭]-\[|╭─\[)\s*([^\]]+?):\d+:\d+\]?/.exec(line);
+    if (location !== null && message !== '') {
+      add(location[1]!, message);
       message = '';
       continue;
     }
@@ -85,12 +85,12 @@ export function readFindings(text: string): string[] {
   return found.toSorted();
 
   function add(where: string, what: string): void {
-    const said = what
+    const normalized = what
       .replaceAll(/\s+/g, ' ')
       .replaceAll(/\(?\b\d+:\d+(?:-\d+:\d+)?\)?/g, '')
       .trim()
       .slice(0, MESSAGE_MAX);
-    found.push(where === '' ? said : `${where.replace(/^\.\//, '')}: ${said}`);
+    found.push(where === '' ? normalized : `${where.replace(/^\.\//, '')}: ${normalized}`);
   }
 }
 

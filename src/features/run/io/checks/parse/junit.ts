@@ -1,11 +1,11 @@
 /** Parses the test cases in a JUnit XML report, as written by Surefire, Gradle, pytest, node:test, vitest and others. */
 import { SaxesParser } from 'saxes';
 import type { work } from '../../../../../core/contracts/index.ts';
-import type { Named } from './tests.ts';
+import type { NamedResult } from './tests.ts';
 
 /** Names have the form `suite > class > case`. Throws if the XML is malformed, as with a truncated report. */
-export function readJunit(xml: string): Named[] {
-  const named: Named[] = [];
+export function readJunit(xml: string): NamedResult[] {
+  const named: NamedResult[] = [];
   const suites: string[] = [];
   let open: { readonly name: string; state: work.TestState } | null = null;
   const parser = new SaxesParser();

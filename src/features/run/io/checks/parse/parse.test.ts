@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { readLoadFailures } from './crashes.ts';
 import { describe, expect, it } from 'vitest';
-import { plain, read, readFindings, readNow, readTests, relative } from './index.ts';
+import { plain, parseOutput, readFindings, parseOutputSync, readTests, relative } from './index.ts';
 
 /** Printed by the runners named in each row (node 20 and 24, mocha 11, jest 30, ava 6, tape 5, vitest 5, pytest 9, cargo 1.95). */
 const RUNNERS: readonly (readonly [string, string, ReturnType<typeof readTests>])[] = [
@@ -498,10 +498,10 @@ describe('readers', () => {
     const long = { stdout, stderr: Buffer.from('late'), directories: ['/clone'], kind: 'tests' as const };
     let turns = 0;
     const turn = setInterval(() => (turns += 1), 1);
-    const [one, other] = await Promise.all([read(long), read(long)]);
+    const [one, other] = await Promise.all([parseOutput(long), parseOutput(long)]);
     clearInterval(turn);
     expect(turns).toBeGreaterThan(5);
-    expect(one).toEqual(readNow(long));
+    expect(one).toEqual(parseOutputSync(long));
     expect(other).toEqual(one);
     expect(one.counts?.passed).toBe(15_000);
     expect(one.text.length).toBeLessThan(257 * 1024);

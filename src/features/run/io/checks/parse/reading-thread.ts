@@ -1,8 +1,8 @@
 /** The worker thread that parses long check output off the host's event loop. See reading.ts. */
 import { parentPort } from 'node:worker_threads';
-import { type Output, readNow } from './reading.ts';
+import { type Output, parseOutputSync } from './reading.ts';
 
 parentPort?.on('message', ({ id, output }: { id: number; output: Output }) => {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread, not a window
-  parentPort?.postMessage({ id, reading: readNow(output) });
+  parentPort?.postMessage({ id, reading: parseOutputSync(output) });
 });

@@ -20,7 +20,7 @@ export interface Output {
   readonly kind: work.CheckSpec['kind'];
 }
 
-export interface Reading extends TestReport {
+export interface ParsedOutput extends TestReport {
   /** Compiler or linter diagnostics. For a test runner, the files and packages whose tests did not compile or load. */
   readonly findings: readonly string[];
   /** The output without colours and temporary paths. Above 256 KiB, the middle is omitted. */
@@ -28,21 +28,21 @@ export interface Reading extends TestReport {
 }
 
 /** Parsing this much takes about 4 ms. */
-const AT_ONCE_BYTES = 64 * 1024;
+const INLINE_BYTES_MAX = 64 * 1024;
 const KEPT_CHARS = 256 * 1024;
 
 function decode(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8');
 }
 
-export function readNow(output: Output): Reading {
+export function parseOutputSync(output: Output): ParsedOutput {
   const text = relative(plain(`${decode(output.stdout)}\n${decode(output.stderr)}`), output.directories);
-  const kept = middleOut(text, KEPT_CHARS);
+  const kept = truncateMiddle(text, KEPT_CHARS);
   if (output.kind !== 'tests') return { tests: null, counts: null, findings: readFindings(text), text: kept };
   return { ...readTests(text), findings: readLoadFailures(text), text: kept };
 }
 
-function middleOut(text: string, max: number): string {
+function truncateMiddle(text: string, max: number): string {
   if (text.length <= max) return text;
   const half = max >> 1;
   return `${text.slice(0, half)}\n… ${text.length - 2 * half} characters left out …\n${text.slice(-half)}`;
@@ -50,22 +50,22 @@ function middleOut(text: string, max: number): string {
 
 interface Waiting {
   readonly output: Output;
-  readonly resolve: (reading: Reading) => void;
+  readonly resolve: (reading: ParsedOutput) => void;
 }
 
 let thread: Worker | null = null;
 const waiting = new Map<number, Waiting>();
-let last = 0;
+let lastId = 0;
 
-export function read(output: Output): Promise<Reading> {
-  if (output.stdout.byteLength + output.stderr.byteLength <= AT_ONCE_BYTES) return Promise.resolve(readNow(output));
+export function parseOutput(output: Output): Promise<ParsedOutput> {
+  if (output.stdout.byteLength + output.stderr.byteLength <= INLINE_BYTES_MAX) return Promise.resolve(parseOutputSync(output));
   return new Promise((resolve) => {
-    last += 1;
-    waiting.set(last, { output, resolve });
+    lastId += 1;
+    waiting.set(lastId, { output, resolve });
     thread ??= start();
     thread.ref(); // keep the process alive until the result arrives
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread, not a window
-    thread.postMessage({ id: last, output });
+    thread.postMessage({ id: lastId, output });
   });
 }
 
@@ -75,7 +75,7 @@ function start(): Worker {
     env: { ...process.env, ...compileCache() },
     ...threadFlags(),
   });
-  worker.on('message', ({ id, reading }: { id: number; reading: Reading }) => {
+  worker.on('message', ({ id, reading }: { id: number; reading: ParsedOutput }) => {
     waiting.get(id)?.resolve(reading);
     waiting.delete(id);
     if (waiting.size === 0) worker.unref();
@@ -86,7 +86,7 @@ function start(): Worker {
     if (thread === worker) thread = null;
     for (const [id, one] of waiting) {
       waiting.delete(id);
-      one.resolve(readNow(one.output));
+      one.resolve(parseOutputSync(one.output));
     }
   });
   worker.unref();

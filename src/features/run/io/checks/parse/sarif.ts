@@ -54,20 +54,20 @@ function readRun(run: Table, directory: string): SarifResult[] {
   return run.results.flatMap((result: unknown, at): SarifResult[] => {
     if (!isTable(result)) throw new Error(`result ${at} of ${tool} is not an object`);
     if (result.baselineState === 'absent') return [];
-    const { id, rule, component } = rules.of(result);
+    const { id, rule, component } = rules.find(result);
     const level = result.level ?? ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');
     const known = SARIF_LEVELS.find((each) => each === level);
     if (known === undefined) throw new Error(`result ${at} of ${tool} has the unknown level ${JSON.stringify(level)}`);
     if (result.kind === 'pass' || result.kind === 'notApplicable') return [];
-    const place = table(tables(result.locations)[0]?.physicalLocation);
-    const { startLine } = table(place.region);
+    const location = table(tables(result.locations)[0]?.physicalLocation);
+    const { startLine } = table(location.region);
     return [
       {
-        path: pathOf(table(place.artifactLocation ?? result.analysisTarget), run, directory),
+        path: resolveLocation(table(location.artifactLocation ?? result.analysisTarget), run, directory),
         line: typeof startLine === 'number' && Number.isSafeInteger(startLine) && startLine > 0 ? startLine : 0,
         level: known,
         rule: id,
-        message: messageOf(table(result.message), rule, component),
+        message: formatMessage(table(result.message), rule, component),
         suppressed: isSuppressed(result),
       },
     ];
@@ -87,7 +87,7 @@ class Rules {
       for (const rule of tables(component.rules)) this.#byId.set(rule.id, [rule, component]);
   }
 
-  of(result: Table): { readonly id: string; readonly rule: Table; readonly component: Table } {
+  find(result: Table): { readonly id: string; readonly rule: Table; readonly component: Table } {
     const reference = table(result.rule);
     const id = string(result.ruleId) ?? string(reference.id);
     const { index, guid } = table(reference.toolComponent);
@@ -120,7 +120,7 @@ function isSuppressed({ suppressions }: Table): boolean {
 }
 
 /** Looks up a message's text and fills in its arguments (section 3.11.7). */
-function messageOf(message: Table, rule: Table, component: Table): string {
+function formatMessage(message: Table, rule: Table, component: Table): string {
   const id = string(message.id) ?? '';
   const stored = table(table(rule.messageStrings)[id] ?? table(component.globalMessageStrings)[id]);
   const text =
@@ -136,22 +136,22 @@ function messageOf(message: Table, rule: Table, component: Table): string {
  * Resolves an artifact location (section 3.4). A base that the log does not define, such as `%SRCROOT%`, is taken to be
  * `directory`.
  */
-function pathOf(given: Table, run: Table, directory: string): string {
-  let location = given.uri === undefined ? table(element(run.artifacts, given.index)?.location) : given;
+function resolveLocation(artifact: Table, run: Table, directory: string): string {
+  let location = artifact.uri === undefined ? table(element(run.artifacts, artifact.index)?.location) : artifact;
   let uri = string(location.uri);
   if (uri === undefined) return '';
   for (let depth = 0; !/^(?:\/|[a-z][a-z\d+.-]*:\/)/i.test(uri) && location.uriBaseId !== undefined; depth++) {
-    if (depth === BASES_MAX) throw new Error(`its URI base ${String(string(given.uriBaseId))} refers to itself`);
+    if (depth === BASES_MAX) throw new Error(`its URI base ${String(string(artifact.uriBaseId))} refers to itself`);
     location = table(table(run.originalUriBaseIds)[string(location.uriBaseId) ?? '']);
     const base = string(location.uri) ?? '';
     uri = base === '' || base.endsWith('/') ? base + uri : `${base}/${uri}`;
   }
-  const path = decoded(uri.replace(/^file:(?:\/\/(?:localhost)?(?=\/))?/i, ''));
+  const path = decodePercent(uri.replace(/^file:(?:\/\/(?:localhost)?(?=\/))?/i, ''));
   return /^[a-z][a-z\d+.-]*:\//i.test(path) ? path : posix.resolve(directory, path);
 }
 
 /** Some scanners do not percent-encode paths, so a `%` that starts no valid escape is kept. */
-function decoded(uri: string): string {
+function decodePercent(uri: string): string {
   return uri.replaceAll(/(?:%[\da-f]{2})+/gi, (escapes) => {
     try {
       return decodeURIComponent(escapes);

@@ -11,13 +11,13 @@ export interface TestReport {
   readonly counts: NonNullable<work.CheckVerdict['counts']> | null;
 }
 
-export type Named = readonly [name: string, state: work.TestState];
+export type NamedResult = readonly [name: string, state: work.TestState];
 type Counts = NonNullable<work.CheckVerdict['counts']>;
 
 interface Reader {
   /** Whether this line identifies the runner. */
   readonly knows: (line: string) => boolean;
-  readonly read: (all: readonly string[]) => { readonly named: readonly Named[]; readonly counts: Counts | null };
+  readonly read: (all: readonly string[]) => { readonly named: readonly NamedResult[]; readonly counts: Counts | null };
 }
 
 /** With more tests than this, the names are dropped and only the counts are compared. */
@@ -25,7 +25,7 @@ const TESTS_MAX = 200_000;
 const NAME_MAX = 500;
 
 export function readTests(text: string): TestReport {
-  const named: Named[] = [];
+  const named: NamedResult[] = [];
   let counts: Counts | null = null;
   for (const [source, all] of bySource(lines(text)))
     for (const reader of READERS) {
@@ -62,12 +62,12 @@ function bySource(all: readonly string[]): Map<string, readonly string[]> {
 }
 
 /** Builds the report for a complete list of tests. */
-export function reportOf(named: readonly Named[]): TestReport {
-  return { tests: named.length === 0 || named.length > TESTS_MAX ? null : numbered(named), counts: countsOf(named) };
+export function buildTestReport(named: readonly NamedResult[]): TestReport {
+  return { tests: named.length === 0 || named.length > TESTS_MAX ? null : numbered(named), counts: countResults(named) };
 }
 
 /** Numbers tests with the same name, worst result first, so that the finishing order of parallel tests does not matter. */
-function numbered(named: readonly Named[]): Record<string, work.TestState> {
+function numbered(named: readonly NamedResult[]): Record<string, work.TestState> {
   const states = new Map<string, work.TestState[]>();
   for (const [name, state] of named) {
     const key = name.length > NAME_MAX ? `${name.slice(0, NAME_MAX)}…` : name;
@@ -88,7 +88,7 @@ function sum(a: Counts | null, b: Counts): Counts {
   return a === null ? b : { passed: a.passed + b.passed, failed: a.failed + b.failed, skipped: a.skipped + b.skipped };
 }
 
-function countsOf(named: readonly Named[]): Counts {
+function countResults(named: readonly NamedResult[]): Counts {
   const counts = { passed: 0, failed: 0, skipped: 0 };
   for (const [, state] of named) counts[state === 'pass' ? 'passed' : state === 'fail' ? 'failed' : 'skipped'] += 1;
   return counts;
@@ -135,13 +135,13 @@ class Headings {
 }
 
 const path = (above: readonly string[], name: string): string => [...above, name].join(' > ');
-const untimed = (text: string): string => text.replace(/\s+\(?\d+(?:\.\d+)?\s?m?s\)?$/, '').trim();
+const withoutDuration = (text: string): string => text.replace(/\s+\(?\d+(?:\.\d+)?\s?m?s\)?$/, '').trim();
 
 /** node:test's spec reporter: `✔ name (1.2ms)`. `▶` opens a suite, and a line with the suite's own result closes it. */
 const nodeSpec: Reader = {
   knows: (line) => /^ℹ tests \d+$/.test(line),
   read(all) {
-    const named: Named[] = [];
+    const named: NamedResult[] = [];
     const counts = { passed: 0, failed: 0, skipped: 0 };
     const headings = new Headings();
     let listing = false; // inside the final list, which repeats the failures
@@ -160,11 +160,11 @@ const nodeSpec: Reader = {
       const mark = line[depth];
       const rest = line.slice(depth + 1).trim();
       if (mark === '▶') {
-        headings.open(depth, untimed(rest));
+        headings.open(depth, withoutDuration(rest));
       } else if (mark === '✔' || mark === '✖' || mark === '﹣' || mark === '⚠') {
         // The duration may be followed by SKIP or TODO, or by the reason that the author gave instead.
         const directive = / # (?:SKIP|TODO)\b|(?<=\([\d.]+m?s\)) # (?!EXPECTED FAILURE)/.exec(rest);
-        const name = untimed(directive === null ? rest.replace(/ # EXPECTED FAILURE$/, '') : rest.slice(0, directive.index));
+        const name = withoutDuration(directive === null ? rest.replace(/ # EXPECTED FAILURE$/, '') : rest.slice(0, directive.index));
         const state = directive !== null || mark === '﹣' ? 'skip' : mark === '✖' ? 'fail' : 'pass';
         named.push([path(headings.above(depth), name), state]);
       }
@@ -177,7 +177,7 @@ const nodeSpec: Reader = {
 const tap: Reader = {
   knows: (line) => /^TAP version \d+$/.test(line),
   read(all) {
-    const named: Named[] = [];
+    const named: NamedResult[] = [];
     const subtests = all.some((line) => /^\s*# Subtest: /.test(line));
     const headings = new Headings();
     let group = '';
@@ -211,7 +211,7 @@ const tap: Reader = {
         directive !== null ? 'skip' : result[1] === 'ok' ? 'pass' : 'fail',
       ]);
     }
-    return { named, counts: counts ?? (named.length === 0 ? null : countsOf(named)) };
+    return { named, counts: counts ?? (named.length === 0 ? null : countResults(named)) };
   },
 };
 
@@ -220,8 +220,8 @@ function unescape(text: string): string {
 }
 
 /** Parses mocha and jest output: indented headings with `✓`, `✕`, `1)`, `-` and `○` lines below them. */
-function tree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp | null): Named[] {
-  const named: Named[] = [];
+function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp | null): NamedResult[] {
+  const named: NamedResult[] = [];
   const headings = new Headings();
   let within = file === null;
   let top = '';
@@ -244,7 +244,7 @@ function tree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp 
       if (depth >= 2) headings.open(depth, line.trim());
       continue;
     }
-    const name = untimed(mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')));
+    const name = withoutDuration(mark[2]!.replace(/^(?:skipped|todo) /, (word) => (file === null ? word : '')));
     const above = headings.above(depth);
     const sign = mark[1]!;
     named.push([
@@ -258,7 +258,7 @@ function tree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp 
 const mocha: Reader = {
   knows: (line) => /^\s+\d+ passing(?: \(.*\))?$/.test(line),
   read(all) {
-    const named = tree(all, /^(✔|✓|\d+\)|-)\s+(.*)$/, /^\s+\d+ passing(?: \(.*\))?$/, null);
+    const named = parseIndentedTree(all, /^(✔|✓|\d+\)|-)\s+(.*)$/, /^\s+\d+ passing(?: \(.*\))?$/, null);
     const counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       const match = /^\s+(\d+) (passing|pending|failing)(?: \(.*\))?$/.exec(line);
@@ -273,7 +273,7 @@ const jest: Reader = {
   knows: (line) => /^Tests:\s+.*\btotal$/.test(line),
   read(all) {
     const summary = all.findLast((line) => /^Tests:\s+.*\btotal$/.test(line))!;
-    const named = tree(
+    const named = parseIndentedTree(
       all,
       /^(✓|✕|○|✎)\s+(.*)$/,
       /^\s+● |^Test Suites:|^Summary of all failing tests$/,
@@ -285,7 +285,7 @@ const jest: Reader = {
   },
 };
 
-function unique(named: readonly Named[]): Named[] {
+function unique(named: readonly NamedResult[]): NamedResult[] {
   return [...new Map(named)];
 }
 
@@ -293,12 +293,12 @@ function unique(named: readonly Named[]): Named[] {
 const vitest: Reader = {
   knows: (line) => /^\s+Tests\s+(?:\d+ (?:passed|failed|skipped|todo)|no tests)/.test(line),
   read(all) {
-    const named: Named[] = [];
+    const named: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       const result = /^\s*([✓×↓□✗])\s+(\S.* > .*)$/.exec(line);
       if (result !== null) {
-        const name = untimed(result[2]!.replace(/\s+\[(?:skipped|queued)\]$/, ''));
+        const name = withoutDuration(result[2]!.replace(/\s+\[(?:skipped|queued)\]$/, ''));
         named.push([name, result[1] === '✓' ? 'pass' : result[1] === '↓' || result[1] === '□' ? 'skip' : 'fail']);
       } else if (/^\s+Tests\s+\d+ /.test(line)) {
         counts = sum(counts, tally(line, WORDS));
@@ -311,7 +311,7 @@ const vitest: Reader = {
 const ava: Reader = {
   knows: (line) => /^\s+\d+ tests? (?:passed|failed)$/.test(line),
   read(all) {
-    const named: Named[] = [];
+    const named: NamedResult[] = [];
     const counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       const result = /^\s+(✔|✘|-)\s+(?:\[(fail|skip|todo|expected fail)\]:?\s+)?(.*)$/.exec(line);
@@ -319,10 +319,10 @@ const ava: Reader = {
       if (total !== null)
         counts[total[2] === 'failed' ? 'failed' : total[2] === 'passed' ? 'passed' : 'skipped'] += Number(total[1]);
       else if (result !== null && (result[1] !== '-' || /^(?:skip|todo)$/.test(result[2] ?? '')))
-        named.push([untimed(result[3]!), result[1] === '-' ? 'skip' : result[1] === '✘' ? 'fail' : 'pass']);
+        named.push([withoutDuration(result[3]!), result[1] === '-' ? 'skip' : result[1] === '✘' ? 'fail' : 'pass']);
     }
     // ava omits the number of passed tests when there are failures.
-    return { named, counts: counts.failed > 0 && counts.passed === 0 ? countsOf(named) : counts };
+    return { named, counts: counts.failed > 0 && counts.passed === 0 ? countResults(named) : counts };
   },
 };
 
@@ -342,7 +342,7 @@ const pytest: Reader = {
   read(all) {
     const verbose = new Map<string, work.TestState>();
     const short = new Map<string, work.TestState>();
-    const skipped: Named[] = [];
+    const skipped: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       if (PYTEST_SUMMARY.test(line)) {
@@ -353,8 +353,8 @@ const pytest: Reader = {
         /^(\S+::.*?) (PASSED|FAILED|ERROR|SKIPPED|XFAIL|XPASS)(?:\s+\(.*\))?\s*(?:\[\s*\d+%\])?$/.exec(line) ??
         swapped(/^\[gw\d+\] \[\s*\d+%\] (PASSED|FAILED|ERROR|SKIPPED|XFAIL|XPASS) (\S+::.*?)\s*$/.exec(line));
       if (full !== null) {
-        const [, name = '', said = ''] = full;
-        set(verbose, name, PYTEST_STATES[said] ?? 'fail');
+        const [, name = '', status = ''] = full;
+        recordState(verbose, name, PYTEST_STATES[status] ?? 'fail');
       }
       // unittest reports a test as passed even if one of its subtests failed.
       const parent = /^SUBFAILED[([].{0,1000}?[)\]] (\S+::\S+)/.exec(line)?.[1] ?? '';
@@ -362,7 +362,7 @@ const pytest: Reader = {
       const brief = /^(PASSED|FAILED|ERROR|XFAIL|XPASS) (\S+::.*)$/.exec(line);
       if (brief !== null) {
         const name = brief[1] === 'PASSED' ? brief[2]! : brief[2]!.replace(/ - .*$/, '');
-        set(short, name.trim(), PYTEST_STATES[brief[1]!]!);
+        recordState(short, name.trim(), PYTEST_STATES[brief[1]!]!);
       }
       const skip = /^SKIPPED \[(\d+)\] (.+?):(?:\d+: )?(.*)$/.exec(line);
       if (skip !== null)
@@ -372,12 +372,12 @@ const pytest: Reader = {
     const named = verbose.size > 0 ? [...verbose] : [...short, ...skipped];
     // The summary counts failed and skipped subtests in addition to their tests, so count from the names instead.
     const hasSubtests = verbose.size > 0 && all.some((line) => /\bSUB(?:FAILED|SKIPPED|XFAIL)[([]/.test(line));
-    return { named, counts: hasSubtests ? countsOf(named) : counts };
+    return { named, counts: hasSubtests ? countResults(named) : counts };
   },
 };
 
 /** Records a result, but keeps an earlier failure. A test can be reported twice, such as PASSED and then a teardown ERROR. */
-function set(states: Map<string, work.TestState>, name: string, state: work.TestState): void {
+function recordState(states: Map<string, work.TestState>, name: string, state: work.TestState): void {
   if (states.get(name) !== 'fail') states.set(name, state);
 }
 
@@ -389,7 +389,7 @@ function swapped(match: RegExpExecArray | null): readonly [string, string, strin
 const cargo: Reader = {
   knows: (line) => line.startsWith('test result: '),
   read(all) {
-    const named: Named[] = [];
+    const named: NamedResult[] = [];
     let counts: Counts = { passed: 0, failed: 0, skipped: 0 };
     for (const line of all) {
       const result = /^test (.+) \.\.\. (ok|FAILED|ignored)\b/.exec(line);
@@ -409,8 +409,8 @@ const cargo: Reader = {
 const go: Reader = {
   knows: (line) => /^(?:ok|FAIL)\s+\S+\s+(?:[\d.]+s|\(cached\)|\[)|^\s*--- (?:PASS|FAIL|SKIP): /.test(line),
   read(all) {
-    const named: Named[] = [];
-    let open: Named[] = [];
+    const named: NamedResult[] = [];
+    let open: NamedResult[] = [];
     for (const line of all) {
       const result = /^\s*--- (PASS|FAIL|SKIP): (.+?)(?: \([\d.]+s\))?$/.exec(line);
       const end = /^(?:ok|FAIL)\s+([\w./~-]+)\s+(?:[\d.]+s|\(cached\)|\[)/.exec(line);
@@ -421,7 +421,7 @@ const go: Reader = {
       }
     }
     named.push(...open);
-    return { named, counts: named.length === 0 ? null : countsOf(named) };
+    return { named, counts: named.length === 0 ? null : countResults(named) };
   },
 };
 
