@@ -28,7 +28,7 @@ export default defineConfig({
     // Node loads the sources itself, from its compile cache: no transform, and calls between modules are not indirect.
     experimental: { viteModuleRunner: false, nodeLoader: false },
     execArgv: ['--conditions=skein-source'],
-    setupFiles: ['./src/runtime/embedded/checking.ts', './test/set-up.ts'], // tests of contracts have no runtime of their own
+    setupFiles: ['./src/runtime/embedded/schema-library.ts', './test/set-up.ts'], // tests of contracts have no runtime of their own
     maxWorkers: 2, // tools/test.ts gives the longer tiers more, because their tests often wait
     maxConcurrency: 2, // within a file: each concurrent test starts processes of its own
     sequence: { sequencer: LongestFirst },

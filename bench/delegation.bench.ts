@@ -3,8 +3,8 @@
  * landing queue and the reputation are the real ones, in virtual time. Both strategies get the same tasks and the same luck.
  */
 import type { work } from '../src/core/contracts/index.ts';
-import { extractRunHistory } from '../src/features/run/reputation/history.ts';
-import { reputations, toStanding } from '../src/features/run/reputation/score.ts';
+import { extractRunHistory } from '../src/features/run/history/reputation/history.ts';
+import { reputations, toStanding } from '../src/features/run/history/reputation/score.ts';
 import { type ScriptedAgent, ScriptedPool, tasks, USD } from '../test/features/run/routing/scripted-pool.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 

@@ -7,12 +7,12 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { utf8 } from '../src/core/kernel/index.ts';
-import { findJsonLimitProblem } from '../src/core/protocol/depth.ts';
-import { plain, readFindings, readTests } from '../src/features/run/io/checks/parse/index.ts';
+import { findJsonLimitProblem } from '../src/core/protocol/untrusted-json.ts';
+import { plain, readFindings, readTests } from '../src/features/run/checks/io/parse/index.ts';
 import { connectSupervisor } from '../src/runtime/embedded/index.ts';
 import { compileGlob } from '../src/core/structures/glob.ts';
 import { hostileStorm } from '../test/fixtures/hostile-frames.ts';
-import { world } from '../test/runtime/warden/world.ts';
+import { world } from '../test/runtime/supervisor/world.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 
 const MB = 2 ** 20;

@@ -1,6 +1,6 @@
 /** The names that every entry point for Node exports. */
 // oxlint-disable-next-line import/no-unassigned-import -- it registers the schema validator that contracts use
-import './runtime/embedded/checking.ts';
+import './runtime/embedded/schema-library.ts';
 
 // # Contracts
 export {

@@ -4,15 +4,15 @@ import { extname } from 'node:path';
 import type * as Backup from './operations/backup/backup.ts';
 import type * as Restore from './operations/backup/restore.ts';
 import type * as Doctor from './operations/repo/doctor.ts';
-import type * as RemoteWorker from './features/run/remote/worker.ts';
+import type * as RemoteWorker from './features/run/agents/remote/worker.ts';
 import type * as FlowInspection from './features/flow/inspect.ts';
-import type * as Rehearse from './features/run/rehearse.ts';
+import type * as Rehearse from './features/run/plan/rehearse.ts';
 import type * as Seeds from './features/simulate/seeds.ts';
 import type * as MeshControl from './features/mesh/control.ts';
 import type * as MeshCommands from './features/mesh/commands.ts';
 import type * as MeshPrograms from './features/mesh/programs.ts';
 import type * as MeshBackup from './features/mesh/backup.ts';
-import type * as RunMemory from './features/run/run-memory.ts';
+import type * as RunMemory from './features/run/history/run-memory.ts';
 
 export const backUp: typeof Backup.backUp = async (...args) => (await import('./operations/backup/backup.ts')).backUp(...args);
 export const restore: typeof Restore.restore = async (...args) =>
@@ -24,11 +24,11 @@ export const examineMachine: typeof Doctor.examineMachine = async (...args) =>
 export const examinePlan: typeof Doctor.examinePlan = requiredOnUse('./operations/repo/doctor', 'examinePlan');
 export const missing: typeof Doctor.missing = requiredOnUse('./operations/repo/doctor', 'missing');
 export const workFor: typeof RemoteWorker.workFor = async (...args) =>
-  (await import('./features/run/remote/worker.ts')).workFor(...args);
+  (await import('./features/run/agents/remote/worker.ts')).workFor(...args);
 export const decideVersion: typeof FlowInspection.decideEdition = async (...args) =>
   (await import('./features/flow/inspect.ts')).decideEdition(...args);
 export const readFlows: typeof FlowInspection.readFlows = requiredOnUse('./features/flow/inspect', 'readFlows');
-export const rehearse: typeof Rehearse.rehearse = requiredOnUse('./features/run/rehearse', 'rehearse');
+export const rehearse: typeof Rehearse.rehearse = requiredOnUse('./features/run/plan/rehearse', 'rehearse');
 export const shrinkSeed: typeof Seeds.shrinkSeed = requiredOnUse('./features/simulate/seeds', 'shrinkSeed');
 export const simulatedCode: typeof Seeds.simulatedCode = requiredOnUse('./features/simulate/seeds', 'simulatedCode');
 export const simulateSeed: typeof Seeds.simulateSeed = requiredOnUse('./features/simulate/seeds', 'simulateSeed');
@@ -45,9 +45,9 @@ export const programsFor: typeof MeshPrograms.programsFor = requiredOnUse('./fea
 export const restoreBackup: typeof MeshBackup.restoreBackup = async (...args) =>
   (await import('./features/mesh/backup.ts')).restoreBackup(...args);
 export const forgetRuns: typeof RunMemory.forgetRuns = async (...args) =>
-  (await import('./features/run/run-memory.ts')).forgetRuns(...args);
+  (await import('./features/run/history/run-memory.ts')).forgetRuns(...args);
 export const rememberRuns: typeof RunMemory.rememberRuns = async (...args) =>
-  (await import('./features/run/run-memory.ts')).rememberRuns(...args);
+  (await import('./features/run/history/run-memory.ts')).rememberRuns(...args);
 
 /** A stand-in for a synchronous function or a class, which cannot wait for `import()`. `path` has no extension. */
 // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the caller states the type of what is loaded

@@ -38,7 +38,7 @@ export {
   type SurfaceRecords as KeptRecords,
   /** @deprecated Internal to the CLI. */
   openSurfaceRecords as openKeptRecords,
-} from './platform/kept-records.ts';
+} from './platform/surface-records.ts';
 export type {
   /** @deprecated Use `HostOptions`. */
   HostPlan,
@@ -80,7 +80,7 @@ export {
 export {
   /** @deprecated Internal to the CLI. */
   estimateParallelism as swarmOf,
-} from './features/run/swarm.ts';
+} from './features/run/plan/swarm.ts';
 export type {
   /** @deprecated Internal to the CLI. */
   Rehearsal,
@@ -90,7 +90,7 @@ export type {
   AtLeast,
   /** @deprecated Internal to the CLI. */
   Spread,
-} from './features/run/rehearse.ts';
+} from './features/run/plan/rehearse.ts';
 export {
   /** @deprecated Internal to the CLI. */
   compareWithEngine,
@@ -174,7 +174,7 @@ export {
   ARRIVAL as MESH_ARRIVAL,
   /** @deprecated Internal to the CLI. */
   AGENT_STATES,
-} from './features/mesh/picture.ts';
+} from './features/mesh/monitor.ts';
 export {
   /** @deprecated Internal to the CLI. */
   readProcessIdentity as identityOf,
@@ -224,7 +224,7 @@ export {
   REHEARSAL_MODEL,
   /** @deprecated Internal to the CLI. */
   type RehearsalModel,
-} from './features/run/rehearsal-model.ts';
+} from './features/run/plan/rehearsal-model.ts';
 export {
   /** @deprecated Internal to the CLI. */
   STRATEGIES as MESH_STRATEGIES,

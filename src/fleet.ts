@@ -11,13 +11,13 @@ export type {
   RunningFleet,
 } from './features/fleet/types.ts';
 export type { FleetTopic, JetStreamTopic, KafkaTopic } from './features/fleet/topics/types.ts';
-export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client.ts';
+export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client/connect.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
 export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
 export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from './features/fleet/flags/control.ts';
 export type { ExportedRecord, UserErasure, UserExport, UserMethods } from './features/fleet/users/types.ts';
-export type { Schedule } from './features/fleet/schedules.ts';
+export type { Schedule } from './features/fleet/schedules/schedules.ts';
 export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';
 export {
   command,

@@ -61,7 +61,7 @@ export {
 export type {
   /** What `release` returns for an agent, to be passed to `adopt` on its next host. */
   Left,
-} from './platform/residence.ts';
+} from './platform/agent-ownership.ts';
 export type { Actor, ActorInput, Context, Effects, Draft } from './core/ports/index.ts';
 export type { Envelope } from './core/protocol/index.ts';
 export type { StoredRecord, Activity, Outcome as ActivityOutcome } from './core/ports/index.ts';

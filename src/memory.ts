@@ -32,7 +32,7 @@ export type {
   MemoryEntry,
 } from './features/memory/index.ts';
 export type { Embeddings, EmbeddingsOptions, EmbeddingModel, EmbeddingStatus } from './features/memory/index.ts';
-export type { LocalEmbeddings, Reranker } from './features/memory/embeddings.ts';
+export type { LocalEmbeddings, Reranker } from './features/memory/embedding-options.ts';
 export type { SyncHooks, SyncProgress } from './features/memory/stream-sync.ts';
 export type { SyncHealth, SyncMetrics } from './features/memory/core/index.ts';
 export type { TransferFormat } from './features/memory/transfer/formats.ts';

@@ -3,7 +3,7 @@ export type { Release } from './features/flow/core/index.ts';
 export type { MeshStatus, Incident, Job, OnCallPerson, Calibration } from './features/mesh/core/index.ts';
 export type { MeshFigures, Begun, Cascade, Told, Where } from './features/mesh/live-mesh.ts';
 export type { Kpi, Kpis } from './features/mesh/kpis.ts';
-export type { ClassPicture, OperationPicture } from './features/mesh/picture.ts';
+export type { ClassPicture, OperationPicture } from './features/mesh/monitor.ts';
 export type { MeshReport, Moment, Said } from './features/mesh/report.ts';
 export type { MemoryIdentity } from './features/memory/open.ts';
 export type { ActivationReport } from './platform/policy/policy.ts';

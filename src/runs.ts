@@ -29,14 +29,14 @@ export type {
   TaskCheckout,
   TaskEditOptions,
 } from './features/run/index.ts';
-export type { AgentList, AgentProfile, AgentReputation } from './features/run/reputation/types.ts';
-export type { DraftOptions, PlanDraft } from './features/run/drafting/types.ts';
+export type { AgentList, AgentProfile, AgentReputation } from './features/run/history/reputation/types.ts';
+export type { DraftOptions, PlanDraft } from './features/run/tasks/drafting/types.ts';
 export type { HaltRequest, HaltReport } from './platform/halt/types.ts';
 export type { LedgerReport } from './features/run/types.ts';
 
 // # Goals
-export { defineGoal } from './features/run/goal-definition.ts';
-export type { GoalPack, Goal, GoalDefinition, GoalScene, GoalPlan, GoalPrograms } from './features/run/goal-types.ts';
+export { defineGoal } from './features/run/goals/engine/goal-definition.ts';
+export type { GoalPack, Goal, GoalDefinition, GoalScene, GoalPlan, GoalPrograms } from './features/run/goals/engine/goal-types.ts';
 export type {
   /** The types of a run's records and specifications, such as `work.TaskSpec` and `work.ProbeSpec`. */
   work,

@@ -17,7 +17,7 @@ const directory = join(process.cwd(), 'bench');
 
 /** The child's side. It answers on file descriptor 3, because stdout belongs to the benchmark. */
 async function runOne(name: string): Promise<void> {
-  await import('../src/runtime/embedded/checking.ts'); // benchmarks of cores load no runtime themselves
+  await import('../src/runtime/embedded/schema-library.ts'); // benchmarks of cores load no runtime themselves
   const module = (await import(pathToFileURL(join(directory, name + SUFFIX)).href)) as { default: () => unknown };
   writeFileSync(3, JSON.stringify(checkMeasurements(name, await module.default())));
 }

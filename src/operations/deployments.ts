@@ -142,7 +142,7 @@ export class Deployments {
    * requests.
    */
   async #connectLocally(name: string, waitMs: number): Promise<FleetConnection> {
-    const { connectInHome } = await import('../features/fleet/connection.ts');
+    const { connectInHome } = await import('../features/fleet/client/connection.ts');
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
     if (JSON.stringify(this.#running.get(name)?.fleet) !== JSON.stringify(found.fleet)) this.#running.set(name, found);
     return this.#running.get(name)!;

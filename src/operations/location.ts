@@ -1,7 +1,7 @@
 /** Finds the state directory and the cluster that a process should work on, without connecting to either. */
 import { basename, dirname } from 'node:path';
 import { errorMessage } from '../core/kernel/index.ts';
-import { readRecord, recordPaths } from '../features/fleet/cluster/home.ts';
+import { readRecord, recordPaths } from '../features/fleet/cluster/node-record.ts';
 import type { ConnectClusterOptions } from '../features/fleet/index.ts';
 import { locateHome } from '../platform/home-location.ts';
 import type { Outcome } from '../platform/index.ts';

@@ -1,6 +1,6 @@
 /** `skein mesh status`: the state of the mesh of numbered agents if one is running, or else the members of a running fleet. */
 import { SkeinError } from '../core/kernel/index.ts';
-import { createMeshClient } from '../features/fleet/client.ts';
+import { createMeshClient } from '../features/fleet/client/connect.ts';
 import type { MeshMember } from '../features/fleet/index.ts';
 import { callMesh, type MeshCommandReply, meshIsLive } from '../features/mesh/index.ts';
 import { locateHome } from '../platform/home-location.ts';

@@ -1,7 +1,7 @@
 /** Searches the messages of one fleet or of all: the unfinished ones, and then the finished ones, each newest first. */
 import { errorMessage } from '../core/kernel/index.ts';
 import type { FoundMessage, Hits, MessageFilter, MessagePosition, SearchOptions } from '../features/fleet/index.ts';
-import { listHosts } from '../platform/home-hosts.ts';
+import { listHosts } from '../platform/stored-hosts.ts';
 import type { Deployment } from './deployment.ts';
 import type { Deployments } from './deployments.ts';
 import { requireFleet } from './history.ts';

@@ -1,6 +1,6 @@
 /** A server's responses to a Prometheus scrape and to a readiness probe. They cover the whole state directory, or the cluster. */
 import { errorMessage } from '../core/kernel/index.ts';
-import { fetchHostHealth, listHosts } from '../platform/home-hosts.ts';
+import { fetchHostHealth, listHosts } from '../platform/stored-hosts.ts';
 import { ProblemError } from '../platform/problem.ts';
 import { type Deployments, withDeployment } from './deployments.ts';
 import { hostTarget } from './targets.ts';

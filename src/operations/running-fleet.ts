@@ -2,7 +2,7 @@
  * Connects a command to a running fleet: to the nodes of the configured cluster, or else to its process in the state directory.
  */
 import { SkeinError } from '../core/kernel/index.ts';
-import { connectInHome, findFleet, type FleetConnection } from '../features/fleet/connection.ts';
+import { connectInHome, findFleet, type FleetConnection } from '../features/fleet/client/connection.ts';
 import type { ClusterSettings } from './location.ts';
 
 const START_MS = 3_000; // the wait for a fleet to start, in case `skein up &` was the previous command

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
-import { recordPath } from '../features/fleet/cluster/home.ts';
-import { findFleet } from '../features/fleet/connection.ts';
+import { recordPath } from '../features/fleet/cluster/node-record.ts';
+import { findFleet } from '../features/fleet/client/connection.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
 import { remoteUsers, type ServedUsers } from '../features/fleet/users/methods.ts';
 import { repeatStoppedErasures, withStoppedFleet } from '../features/fleet/users/stopped.ts';

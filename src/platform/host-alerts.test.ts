@@ -3,7 +3,7 @@ import { afterEach, expect, it } from 'vitest';
 import type { work } from '../core/contracts/index.ts';
 import { Metrics, serveHealth } from '../runtime/embedded/index.ts';
 import type { RunView } from '../features/run/types.ts';
-import { RunWatch } from '../features/run/watch.ts';
+import { RunWatch } from '../features/run/monitoring.ts';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {

@@ -1,7 +1,7 @@
 /** What every feature builds on: opening a host, membership, dead letters, halts and policy. */
 export { operatorKey, Halts, haltsIn, openHome, isHomeBusy } from './halt/halts.ts';
-export type { Left } from './residence.ts';
-export { type SurfaceRecords, openSurfaceRecords } from './kept-records.ts';
+export type { Left } from './agent-ownership.ts';
+export { type SurfaceRecords, openSurfaceRecords } from './surface-records.ts';
 export { allHosts, CannotStart, type HostOptions, type HostPlan, type HostRule, openHost, type OpenHost } from './open-host.ts';
 export { displayName, hostAddress, hostId, storedName } from './host-address.ts';
 export {
@@ -49,16 +49,16 @@ export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
 export { failure, ProblemError, refuse, unwrap } from './problem.ts';
 export { forgetLedger } from './witness.ts';
-export { commitOnce } from './new-store.ts';
+export { commitOnce } from './commit-once.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';
-export { fetchHostHealth, type HostHealth, listHosts, type StoredHost } from './home-hosts.ts';
+export { fetchHostHealth, type HostHealth, listHosts, type StoredHost } from './stored-hosts.ts';
 export type { HostBackend } from './host-backend.ts';
 export { askHost, changeStored, type HostCommands, serveCommands } from './host-commands.ts';
-export { schemaLibrary } from '../runtime/embedded/checking.ts';
+export { schemaLibrary } from '../runtime/embedded/schema-library.ts';
 export { listen } from '../runtime/embedded/health-server.ts';
 export { createGuardedServer, type GuardOptions, isLoopback } from '../runtime/embedded/http-guard.ts';
 export { readStore } from '../runtime/embedded/store/reading.ts';
-export { createStateDirectory } from '../runtime/embedded/home.ts';
+export { createStateDirectory } from '../runtime/embedded/state-directory.ts';
 export { isAlive, type ProcessIdentity, readProcessIdentity } from '../runtime/embedded/process-identity.ts';
 export { ALERT_RULES, prometheusRules, RUNBOOK } from '../core/governance/alerts.ts';
 export { drill } from './halt/drill.ts';

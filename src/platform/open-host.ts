@@ -30,7 +30,7 @@ import type {
   Telemetry,
 } from '../core/ports/index.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
-import { makePrivate } from '../runtime/embedded/home.ts';
+import { makePrivate } from '../runtime/embedded/state-directory.ts';
 import {
   committedAt,
   direct,
@@ -73,7 +73,7 @@ import { checkedHostOptions, type HostOptions, type HostPlan, type HostRule } fr
 import { openActiveGate } from './policy/gate.ts';
 import type { Problem } from './types.ts';
 import type { OpenHost } from './host-handle.ts';
-import { AgentOwnership } from './residence.ts';
+import { AgentOwnership } from './agent-ownership.ts';
 import { HostAlerts } from './host-alerts.ts';
 
 const anAgent = is.matching(/^.{1,255}$/s, 'an address of at most 255 characters');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { Desk, openMesh } from '../../src/index.ts';
 import { HaltRegister, openOperator } from '../../src/runtime/embedded/index.ts';
-import { until } from '../runtime/warden/world.ts';
+import { until } from '../runtime/supervisor/world.ts';
 
 it('says in its status that a halt is not acknowledged, and no more when it is', async ({ annotate }) => {
   await annotate('alerts are looked for every 10 s');

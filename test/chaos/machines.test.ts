@@ -12,7 +12,7 @@ import { openHost, type OpenHost } from '../../src/index.ts';
 import type { Actor } from '../../src/core/ports/index.ts';
 import { HaltRegister, openOperator, type Operator } from '../../src/runtime/embedded/index.ts';
 import { Note } from '../runtime/bus/terms.ts';
-import { until } from '../runtime/warden/world.ts';
+import { until } from '../runtime/supervisor/world.ts';
 
 const BIN = fileURLToPath(new URL('../../src/surfaces/cli/bin.ts', import.meta.url));
 const SKEIN = [process.execPath, '--conditions=skein-source', BIN] as const;

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { describeActiveHalts } from '../../src/features/fleet/monitoring.ts';
+import { describeActiveHalts } from '../../src/features/fleet/monitoring/metrics.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { embeddingsServer, opened } from '../features/memory/embeddings-server.ts';
 import { SOAK } from '../seeds.ts';

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { checkCluster } from '../../src/features/fleet/cluster/checks.ts';
-import { recordPath } from '../../src/features/fleet/cluster/home.ts';
+import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
 import { NatsServer, TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
-import { ATTRIBUTES } from '../../src/features/run/core/task-list/draft.ts';
-import { parseTasks } from '../../src/features/run/core/task-list/task-file.ts';
+import { ATTRIBUTES } from '../../src/features/run/tasks/core/draft.ts';
+import { parseTasks } from '../../src/features/run/tasks/core/task-file.ts';
 import { REVIEW_KINDS } from '../../src/core/protocol/review-kinds.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 

@@ -51,7 +51,7 @@ describe('what is published', () => {
       'CHANGELOG.md',
       'LICENSE',
       'README.md',
-      'dist/features/run/adapters/agents/presets/presets.json',
+      'dist/features/run/agents/io/presets/presets.json',
       'dist/package.json',
       'dist/surfaces/console/public/app.css',
       'dist/surfaces/console/public/licenses.txt',

@@ -3,7 +3,7 @@ import { cpSync, utimesSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { canConfine, confinedMachine } from '../runtime/warden/confined-machine.ts';
+import { canConfine, confinedMachine } from '../runtime/supervisor/confined-machine.ts';
 
 const has = (...argv: string[]) => canConfine && spawnSync(argv[0]!, argv.slice(1)).status === 0;
 

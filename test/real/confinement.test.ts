@@ -1,6 +1,6 @@
 import { describe } from 'vitest';
-import { canBeNobody, hasBwrap } from '../runtime/warden/confined-machine.ts';
-import { confinementSuite } from '../runtime/warden/confinement-suite.ts';
+import { canBeNobody, hasBwrap } from '../runtime/supervisor/confined-machine.ts';
+import { confinementSuite } from '../runtime/supervisor/confinement-suite.ts';
 
 describe.skipIf(!canBeNobody)('a confined program (full) of an ordinary user', () => confinementSuite('unshare', true));
 describe.skipIf(!hasBwrap)('a confined program (full) in bwrap', () => confinementSuite('bwrap', false));

@@ -3,10 +3,10 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { scaled } from '../seeds.ts';
-import { runCheck } from '../../src/features/run/io/checks/run.ts';
+import { runCheck } from '../../src/features/run/checks/io/run.ts';
 import { confiner } from '../../src/features/run/workspace/confinement.ts';
 import { connectSupervisor } from '../../src/runtime/embedded/index.ts';
-import { canConfine } from '../runtime/warden/confined-machine.ts';
+import { canConfine } from '../runtime/supervisor/confined-machine.ts';
 import { check, Repository } from '../features/run/checks/repository.ts';
 
 // Only in CI: the build backends come from the registry.

@@ -1,8 +1,8 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { detectChecks } from '../../src/features/run/io/checks/index.ts';
-import { treeOnDisk } from '../../src/features/run/io/checks/redetect.ts';
-import { runCheck } from '../../src/features/run/io/checks/run.ts';
+import { detectChecks } from '../../src/features/run/checks/io/detect.ts';
+import { treeOnDisk } from '../../src/features/run/checks/io/redetect.ts';
+import { runCheck } from '../../src/features/run/checks/io/run.ts';
 import { writeFiles, userWith } from '../features/run/checks/installing.ts';
 
 // Only in CI: plugins come from the registry, and go to the user's local repository.

@@ -93,8 +93,8 @@ const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Plant
   [
     'layers',
     'an adapter imports its feature',
-    { 'src/features/run/adapters/a.ts': "import '../index.ts';" },
-    'features/run/adapters may not import features/run:',
+    { 'src/features/run/agents/io/a.ts': "import '../../index.ts';" },
+    'features/run/agents/io may not import features/run:',
   ],
   [
     'layers',

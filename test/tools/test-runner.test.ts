@@ -25,7 +25,7 @@ describe('npm test', () => {
       cpSync(join(root, file), join(project, file), { recursive: true });
     }
     mkdirSync(join(project, 'src/runtime/embedded'), { recursive: true });
-    writeFileSync(join(project, 'src/runtime/embedded/checking.ts'), ''); // what every test is set up with checks no schema here
+    writeFileSync(join(project, 'src/runtime/embedded/schema-library.ts'), ''); // what every test is set up with checks no schema here
     writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
     writeFileSync(join(project, 'test/allowed-skips.txt'), 'geese > fly with pnpm # only where pnpm is installed\n');
     writeFileSync(

@@ -28,7 +28,7 @@ export const SLOW: readonly string[] = [
   'src/features/run/goals/health/health.test.ts',
   'src/features/run/goals/lint/lint.test.ts',
   'src/features/run/goals/mutants/mutants.test.ts',
-  'src/features/run/goals/types/truth.test.ts',
+  'src/features/run/goals/types/type-validation.test.ts',
   'test/operations/backup/backup.test.ts',
   'test/operations/coding/*.test.ts',
   'test/operations/ledger/{logs,postmortem}.test.ts',
@@ -51,7 +51,7 @@ export const SLOW: readonly string[] = [
   'test/features/run/model-agent/run.test.ts',
   'test/features/run/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',
   'test/runtime/store/kill.test.ts',
-  'test/runtime/warden/{host-death,logins,probe,sandbox,sandbox-runtime}.test.ts',
+  'test/runtime/supervisor/{host-death,logins,probe,sandbox,sandbox-runtime}.test.ts',
   'test/surfaces/cli/{bad-input,signals}.test.ts',
   'test/tools/test-runner.test.ts',
 ];
@@ -104,13 +104,13 @@ export const SEEDED: readonly string[] = [
   'test/core/governance/cedar.test.ts',
   'test/core/host/moves.test.ts',
   'test/core/protocol/{hostile-frames,verdicts}.test.ts',
-  'test/runtime/simulation/spine/spine.test.ts',
+  'test/runtime/simulation/reference-fleet/reference-fleet.test.ts',
 ];
 
 /** Unit tests that start processes. They run in forked workers, because a start from a vitest thread takes several times as long. */
 export const MACHINE: readonly string[] = [
   'src/runtime/embedded/**/*.test.ts',
-  'src/{features,operations}/*/{io,goals,adapters}/**/*.test.ts',
+  'src/{features,operations}/**/{io,goals}/**/*.test.ts',
 ];
 
 /** Every test file below the working directory, sorted. */

@@ -11,10 +11,12 @@ const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   run: ['memory', 'forges'],
   llm: ['flow'],
 };
-const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config', 'adapters', 'trust'];
+const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config', 'trust'];
 /** Parts that other features and the operations may import. They import no feature themselves. */
 const TRUST = 'features/memory/trust';
-const ADAPTERS = 'features/run/adapters';
+const SHARED_IO = ['features/run/workspace/io', 'features/run/agents/io'];
+/** The `io/` folders of a run's stages. Each may import the ones before it. */
+const RUN_IO = [...SHARED_IO, 'features/run/checks/io', 'features/run/goals/io'];
 /** Each may import the ones after it, and the files directly in `operations/` may import all. */
 const OPERATION_CHAIN = ['repo', 'backup', 'ledger'];
 const SURFACE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
@@ -35,21 +37,28 @@ export function isDeterministic(module: string): boolean {
   );
 }
 
-/** `src/features/run/core/plan.ts` -> `features/run/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`. */
+/** `src/features/run/plan/core/plan.ts` -> `features/run/core`, `src/runtime/embedded/x/y.ts` -> `runtime/embedded`; null outside `src`. */
 export function moduleOf(path: string): string | null {
   const [top, ...folders] = path.split('/').slice(0, -1);
   if (top !== 'src') return null;
-  const [layer, name, part = ''] = folders;
+  const [layer, name, part = '', inner = ''] = folders;
   if (layer === undefined) return PUBLIC_API;
   if (layer === 'operations' && !OPERATION_CHAIN.includes(name ?? '')) return layer;
   if (name === undefined || !['core', 'runtime', 'features', 'operations', 'surfaces'].includes(layer)) return layer;
+  if (layer === 'features' && name === 'run') {
+    // The stages' deterministic parts form one state machine with the run's actor.
+    if (inner === 'core') return 'features/run/core';
+    if (inner === 'io') return `features/run/${part}/io`;
+    if (part === 'goals' && inner === 'engine') return 'features/run';
+  }
   const hasParts = layer === 'features' || layer === 'operations';
   return hasParts && FEATURE_PARTS.includes(part) ? `${layer}/${name}/${part}` : `${layer}/${name}`;
 }
 
 export function mayImport(from: string, to: string): boolean {
-  const [layer, name = '', part] = from.split('/');
-  const [toLayer, toName = '', toPart] = to.split('/');
+  const [layer, name = '', ...parts] = from.split('/');
+  const [toLayer, toName = '', ...toParts] = to.split('/');
+  const [part, toPart] = [parts.at(-1), toParts.at(-1)];
   if (FOUNDATION.includes(to)) return !FOUNDATION.includes(from) || FOUNDATION.indexOf(to) < FOUNDATION.indexOf(from);
   if (from === PUBLIC_API) return toLayer !== 'surfaces';
   const isBelowPlatform = SERVICES.includes(to) || toLayer === 'runtime';
@@ -65,8 +74,9 @@ export function mayImport(from: string, to: string): boolean {
   if (part === 'contracts') return false;
   if (to === TRUST || to === `${layer}/${name}/contracts`) return true;
   if (part === 'core') return to === 'core/budget';
-  if (part === 'io' || part === 'adapters') return to === 'core/host' || toLayer === 'runtime' || to === ADAPTERS;
-  if (isBelowPlatform || to === 'platform' || to === ADAPTERS) return true;
+  if (RUN_IO.includes(from) && RUN_IO.includes(to)) return RUN_IO.indexOf(to) < RUN_IO.indexOf(from);
+  if (part === 'io') return to === 'core/host' || toLayer === 'runtime' || SHARED_IO.includes(to);
+  if (isBelowPlatform || to === 'platform' || SHARED_IO.includes(to)) return true;
   if (toLayer === layer && toName === name) return toPart !== 'goals' && toPart !== 'config';
   if (layer === 'features')
     return toLayer === layer && (FEATURE_IMPORTS[name] ?? []).includes(toName) && (toPart === undefined || toPart === 'core');

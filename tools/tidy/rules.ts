@@ -120,9 +120,9 @@ const doors: Rule = {
 const STARTS: Readonly<Record<string, number>> = {
   'src/surfaces/cli/process.ts': 18, // every call of skein
   'src/operations/repo/open.ts': 152, // whatever asks about runs: status, verify, halt
-  'src/runtime/embedded/warden/main.ts': 53,
+  'src/runtime/embedded/supervisor/main.ts': 53,
   'src/runtime/embedded/store/commit-thread.ts': 58,
-  'src/features/run/pure-functions.ts': 30,
+  'src/features/run/verdict/pure-functions.ts': 30,
 };
 
 const starts: Rule = {
@@ -517,8 +517,8 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
 
 /** Modules of the machine and the rooms that may hold them. */
 const MODULE_OWNERS: readonly { readonly module: string; readonly owner: RegExp }[] = [
-  { module: 'node:sqlite', owner: /^runtime\/|\/(io|adapters)$/ },
-  { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals|adapters)$/ },
+  { module: 'node:sqlite', owner: /^runtime\/|\/io$/ },
+  { module: 'node:child_process', owner: /^(runtime|surfaces)\/|\/(io|goals)$/ },
   { module: 'node:worker_threads', owner: /^(runtime|features)\/|^(platform|operations)$/ },
 ];
 

@@ -9,7 +9,7 @@
 import type { Static } from 'typebox';
 import type { Json } from '../kernel/index.ts';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Document, Key, Ratio, recordSchema, Span, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Document, Key, Ratio, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 
 export const FLEET_ACTOR = 'fleet';
 /** The activity that runs an application's handler for a request. Its payload is a `WorkCall`. */

@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Document, Sha256, Time, ShortText } from './words.ts';
+import { closed, Document, Sha256, Time, ShortText } from './field-schemas.ts';
 
 const Take = Type.Object({ type: ShortText, data: Document }, closed);
 export type Take = Static<typeof Take>;

@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { builtInContract, type Contract, Type } from '../protocol/index.ts';
-import { closed, Count, Text, Identity } from './words.ts';
+import { closed, Count, Text, Identity } from './field-schemas.ts';
 
 /** A signed checkpoint as text, with space for a hundred witness signatures. */
 const Note = Type.String({ minLength: 1, maxLength: 16_384 });

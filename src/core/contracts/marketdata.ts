@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { Amount, closed, Count, Decimal, Key, Time, ShortText } from './words.ts';
+import { Amount, closed, Count, Decimal, Key, Time, ShortText } from './field-schemas.ts';
 
 /** An instrument in the unified notation of exchanges, such as `XAUUSD`, `BTC/USDT` or `BTC/USDT:USDT-260327`. */
 export const Symbol = Type.String({ pattern: '^[A-Z0-9][A-Z0-9_.:/-]{0,39}$' });

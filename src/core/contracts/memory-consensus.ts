@@ -4,7 +4,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Sha256, Signature } from './words.ts';
+import { closed, Sha256, Signature } from './field-schemas.ts';
 
 /** The largest group. A PBFT new-view message grows with the square of the group size. */
 export const MEMBERS_MAX = 16;

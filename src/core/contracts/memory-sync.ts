@@ -1,11 +1,11 @@
 /**
- * Contracts for synchronizing the replicas of a memory scope between hosts. `src/features/memory/core/session.ts` defines the
+ * Contracts for synchronizing the replicas of a memory scope between hosts. `src/features/memory/core/sync-session.ts` defines the
  * binary protocol that they carry.
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { ScopeName } from './memory.ts';
-import { closed, Count, Span, Text, Identity } from './words.ts';
+import { closed, Count, Span, Text, Identity } from './field-schemas.ts';
 
 const Session = Type.Object(
   {

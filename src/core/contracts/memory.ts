@@ -7,10 +7,10 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 
 export const MEMORY_ROOM = 'memory';
-export { WHO_CHARS_MAX } from './words.ts';
+export { WHO_CHARS_MAX } from './field-schemas.ts';
 export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
 const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
 export const ENGRAM_TABLE = 'engram';

@@ -11,7 +11,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Permille, Span, Text, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Key, Permille, Span, Text, Time, Identity, ShortText } from './field-schemas.ts';
 
 /** The most rows in one message. 30,000 agents then take eight messages, and none takes over a millisecond to handle. */
 export const ROWS_MAX = 4_096;

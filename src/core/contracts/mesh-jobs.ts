@@ -6,7 +6,7 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Agent } from './mesh-arrival.ts';
-import { closed, Count, Key, Text, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Key, Text, Time, Identity, ShortText } from './field-schemas.ts';
 
 const Capabilities = Type.Array(ShortText, { maxItems: 32 });
 const Minute = Type.Integer({ minimum: 0, maximum: 1_440 });

@@ -9,7 +9,7 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Agent, Agents, ROWS_MAX } from './mesh-arrival.ts';
-import { closed, Count, Key, Text, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Key, Text, Time, Identity, ShortText } from './field-schemas.ts';
 
 const SECTORS_MAX = 4_096;
 const Column = Type.Array(Count, { maxItems: ROWS_MAX });

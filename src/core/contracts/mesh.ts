@@ -5,7 +5,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Permille, Sha256, Span, Text, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Key, Permille, Sha256, Span, Text, Time, Identity, ShortText } from './field-schemas.ts';
 
 export * from './mesh-arrival.ts';
 export * from './mesh-jobs.ts';

@@ -4,7 +4,7 @@
  */
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, type RefusalReason, REFUSALS, Type } from '../protocol/index.ts';
-import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Identity, ShortText } from './words.ts';
+import { closed, Count, Key, Sha256, Signature, Span, Text, Time, Identity, ShortText } from './field-schemas.ts';
 
 const Scope = Type.Object(
   {

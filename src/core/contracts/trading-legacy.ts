@@ -4,7 +4,7 @@
  */
 import type { Static, TSchema } from 'typebox';
 import { type Contract, type ContractTerms, builtInContract, Type } from '../protocol/index.ts';
-import { closed, recordSchema } from './words.ts';
+import { closed, recordSchema } from './field-schemas.ts';
 
 const symbol = Type.String({ pattern: '^[A-Z0-9_.-]{1,20}$' });
 const side = Type.Enum(['BUY', 'SELL']);

@@ -6,7 +6,7 @@
 import type { Static } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { Symbol } from './marketdata.ts';
-import { Amount, closed, Decimal, Key, Positive, Ratio, recordSchema, Sha256, Signature, Span, Text, Time, ShortText } from './words.ts';
+import { Amount, closed, Decimal, Key, Positive, Ratio, recordSchema, Sha256, Signature, Span, Text, Time, ShortText } from './field-schemas.ts';
 
 const side = Type.Enum(['BUY', 'SELL']);
 /** A machine-readable reason code, such as `stale-quote` or `var-limit`. */

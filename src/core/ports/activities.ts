@@ -4,7 +4,7 @@
  */
 import type { Id } from '../kernel/index.ts';
 import type { Refusal } from '../protocol/index.ts';
-import type { Activity, Outcome } from './room.ts';
+import type { Activity, Outcome } from './actor.ts';
 
 /**
  * An activity as the host starts it. `room` names the requesting actor, and `causation` is the id of the message that led to it.

@@ -1,9 +1,9 @@
 /**
  * Cold records: records that stay in the store until an actor asks for them by key, so that memory and startup time follow what is
- * active. The types extend those of `room.ts`, so an actor that never reads does not have to handle them.
+ * active. The types extend those of `actor.ts`, so an actor that never reads does not have to handle them.
  */
 import type { Millis } from '../kernel/index.ts';
-import type { Context, Effects, Actor, ActorInput, StoredRecord } from './room.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from './actor.ts';
 
 /** The most keys in one query, and the highest `limit`. */
 export const READ_RECORDS_MAX = 1000;

@@ -1,5 +1,5 @@
 /** The port that maps each agent to its current host. Agents can move, so an agent's name does not identify its host. */
-import type { RegisterError } from './register.ts';
+import type { RegisterError } from './coordination-store.ts';
 
 export interface Placement {
   readonly agent: string;

@@ -15,7 +15,7 @@ export {
   type ActorInput,
   type StoredRecord,
   type FailedAttempt,
-} from './room.ts';
+} from './actor.ts';
 export {
   type ColdEffects,
   type ColdActor,
@@ -50,7 +50,7 @@ export { type Bus, type Membership, type NatsPlace } from './bus.ts';
 export { type BlobRef } from './blobs.ts';
 export { type Telemetry } from './telemetry.ts';
 export { type Receive } from '../protocol/index.ts';
-export { assertFits, type Register, type RegisterChange, type Registered, RegisterError, type Swapped } from './register.ts';
+export { assertFits, type Register, type RegisterChange, type Registered, RegisterError, type Swapped } from './coordination-store.ts';
 export { type Directory, type Placed, type Placement } from './directory.ts';
 export { type Query, type QueryAnswer, QueryError, type QueryFilter, type QueryRequest } from './query.ts';
 export { type Keys, KeysError } from './keys.ts';

@@ -9,7 +9,7 @@
  * absent attribute means null, empty or the field's default.
  */
 import { type Id, isId, type Json, type Millis, type Priority, utf8 } from '../kernel/index.ts';
-import { findJsonLimitProblem, parseForeignJson } from './depth.ts';
+import { findJsonLimitProblem, parseForeignJson } from './untrusted-json.ts';
 import type { Coordination, Envelope } from './envelope.ts';
 import { recoverForeignEvent, foreignEventIds } from './foreign-event.ts';
 import { ROUTINGS, TRINARIES, COMMANDS } from './envelope-wire.ts';

@@ -86,7 +86,7 @@ export {
   type Seal,
   type Unseal,
 } from './frame.ts';
-export { parseForeignJson } from './depth.ts';
+export { parseForeignJson } from './untrusted-json.ts';
 export { readCloudEvent, writeCloudEvent } from './cloud-event.ts';
 export {
   CERTIFICATE_BYTES_MAX,
@@ -125,7 +125,7 @@ export {
 } from './keys.ts';
 export { admitMember, revokeKey, succeedKey, type Admission, grantAdmission, requestAdmission } from './membership.ts';
 export { REPLAY_WINDOW, ReplayWindow } from './replay-window.ts';
-export { FrameAuthenticator, type FrameAuthenticatorOptions, type FrameSeal, sealInSession, sealSigned } from './seal.ts';
+export { FrameAuthenticator, type FrameAuthenticatorOptions, type FrameSeal, sealInSession, sealSigned } from './frame-authentication.ts';
 export { Session, SESSION_FRAMES_MAX, SESSION_LIFE, type SessionTerms } from './session.ts';
 export { MESSAGE_SIGNATURE_BYTES, signMessage, verifyMessage } from './signature.ts';
 export {
@@ -188,8 +188,8 @@ export {
   RECORD_BYTES_MAX,
   refusalRecord,
   parseRefusalRecord,
-} from './meeting.ts';
-export { SenderAuthenticator, type SenderAuthenticatorOptions } from './speakers.ts';
+} from './connection-setup.ts';
+export { SenderAuthenticator, type SenderAuthenticatorOptions } from './sender-authentication.ts';
 export {
   authorityProblem,
   HALT_SCOPES,

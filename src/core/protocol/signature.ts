@@ -1,5 +1,5 @@
 /**
- * Signatures of individual messages by their author's own key, which a third party can verify. Frame authentication (`seal.ts`)
+ * Signatures of individual messages by their author's own key, which a third party can verify. Frame authentication (`frame-authentication.ts`)
  * protects only the hop between two hosts. A message signature is the 16-byte key id followed by the 64-byte signature of the
  * message's bytes.
  */

@@ -7,13 +7,13 @@ import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } fro
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
 import type { FlowPort } from '../flow/port.ts';
-import { callbackMethod } from './callback-url.ts';
+import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
 import { agentAddress, partitionHost } from './names.ts';
-import { fleetMemories, Learn, memoryAgent, memoryMethods } from './recall.ts';
-import { callAgent, callMethods } from './remote-calls.ts';
-import { ClockReport, scheduleAgent } from './schedules.ts';
-import { toolAgent } from './tool-calls.ts';
+import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/context-methods.ts';
+import { callAgent, callMethods } from './calls/remote-calls.ts';
+import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
+import { toolAgent } from './calls/tool-calls.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 

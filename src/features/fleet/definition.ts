@@ -5,15 +5,15 @@ import { retentionRule } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import type { Agent } from '../flow/open.ts';
 import { findPlanProblems } from '../flow/core/index.ts';
-import { DEFINITION_RULES } from '../flow/describe.ts';
+import { DEFINITION_RULES } from '../flow/description.ts';
 import { aFlag } from '../flow/flag.ts';
 import { rulesProblem } from '../memory/core/conflicts.ts';
-import { anEmbeddings, aReranker, type Embeddings } from '../memory/embeddings.ts';
+import { anEmbeddings, aReranker, type Embeddings } from '../memory/embedding-options.ts';
 import type { MemoryOptions } from '../memory/index.ts';
 import { FLEET_BRAND } from './brand.ts';
 import { composeFleet, findShardSupport } from './compose.ts';
 import { aFleetName } from './names.ts';
-import { aSchedule, Timetable } from './schedules.ts';
+import { aSchedule, Timetable } from './schedules/schedules.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
 const OFFERS_MAX = 32; // the most capabilities that a shard can offer; a fleet offers its contracts as one shard

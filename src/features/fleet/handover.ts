@@ -5,7 +5,7 @@
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { MessageStream, StreamOptions } from '../flow/index.ts';
-import { resumedStream } from './resumed-stream.ts';
+import { resumedStream } from './client/resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
 /** One opened instance of a fleet. */

@@ -2,12 +2,12 @@
 import { setMaxListeners } from 'node:events';
 import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
-import { guarded } from '../flow/describe.ts';
+import { guarded } from '../flow/description.ts';
 import type { DrainOptions } from '../flow/index.ts';
 import { DRAIN_MS } from '../flow/open.ts';
 import { aTimeout } from '../flow/real-time.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
-import { embeddedBackend } from './embedded.ts';
+import { embeddedBackend } from './embedded/embedded-backend.ts';
 import { answerFlags, flagControl } from './flags/control.ts';
 import { type FleetInstance, openOrHandOver } from './handover.ts';
 import { MeshService } from './mesh/service.ts';

@@ -12,9 +12,9 @@ import {
   type OpenMessageStore,
 } from '../flow/open-messages.ts';
 import { type FlowReplayed, replayWith } from '../flow/replay.ts';
-import { FleetMemory, WITHOUT_MODELS } from './fleet-memory.ts';
+import { FleetMemory, WITHOUT_MODELS } from './memory/fleet-memory.ts';
 import { stateDirectory } from './names.ts';
-import type { RecallStore } from './recall.ts';
+import type { RecallStore } from './memory/context-methods.ts';
 import type { FleetDefinition } from './types.ts';
 
 type ReplayOptions = NonNullable<Parameters<FleetDefinition['replay']>[0]>;

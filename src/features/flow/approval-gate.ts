@@ -19,7 +19,7 @@ import {
   TOOL_AGENT,
 } from './core/approvals.ts';
 import { FLOW_ACTOR } from './core/plan.ts';
-import type { FlowMessage } from './core/speech.ts';
+import type { FlowMessage } from './core/run-payload.ts';
 
 const ACTIVITY_PREFIX = 'flow.';
 const SYSTEM_PREFIX = 'skein-';

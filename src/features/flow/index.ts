@@ -52,7 +52,7 @@ export {
   type FlowInternals,
   DEFINITION_RULES,
   guarded,
-} from './describe.ts';
+} from './description.ts';
 export {
   aFlag,
   aFlagName,

@@ -13,7 +13,7 @@ import { retentionRule } from '../../runtime/embedded/store/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
 import type { FlowClient } from './client.ts';
 import { FLOW_ACTOR, WHOLE } from './core/index.ts';
-import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './describe.ts';
+import { DEFINITION_RULES, describeFlow, type FlowEngine, type FlowInternals, guarded } from './description.ts';
 import type { Drained, DrainOptions, Flow, FlowDefinition, FlowOptions, ResultOptions, RetryOptions } from './flow.ts';
 import { FLOW_REALM } from './inspect.ts';
 import type { MessageAccess } from './message-access.ts';

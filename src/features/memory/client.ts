@@ -22,7 +22,7 @@ import {
   isUserScope,
   userScope,
 } from './core/index.ts';
-import { LoadIntent } from './core/lazy-load.ts';
+import { LoadIntent } from './core/load-requests.ts';
 import { type Contract, userKey } from '../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash } from '../../core/protocol/user-key.ts';
 import type { Metrics } from '../../runtime/embedded/index.ts';
@@ -40,7 +40,7 @@ import { type Erasure, erasureReport, forgetMemories, textMatcher } from './forg
 
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
-import { waitForMembership, outboxEmptied, SETTLE_POLL_MS, buildAddReplicaRequest } from './replicas.ts';
+import { waitForMembership, outboxEmptied, SETTLE_POLL_MS, buildAddReplicaRequest } from './replication.ts';
 import { ANSWER_MS, type MemoryCaller, MemoryRequests } from './requests.ts';
 import type { SyncPeer } from './sharing.ts';
 import { type MemoryStats, readStats } from './stats.ts';
@@ -48,7 +48,7 @@ import type { MemoryEntry } from './transfer/entries.ts';
 import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
-import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearnRequest } from './unlearned.ts';
+import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearnRequest } from './pending-learns.ts';
 
 const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;

@@ -16,7 +16,7 @@ import { operatingAgent, personAgent } from './names.ts';
 import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
 import { type CallResult, callHolder, callMemory, findHolder, type Holder, type MemoryAccess, METHODS, memoryStorePath } from './remote.ts';
-import { holderPid, isBusy, Wait } from './waiting.ts';
+import { holderPid, isBusy, Wait } from './open-retry.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
 const HANDOVER_MS = 250; // long enough for the waiting process to open the memory

@@ -4,7 +4,7 @@ import type { memory } from '../../core/contracts/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
 import { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './core/index.ts';
 import type { MemoryRecords } from './records.ts';
-import { removeProposals, type PendingLearnRequest } from './unlearned.ts';
+import { removeProposals, type PendingLearnRequest } from './pending-learns.ts';
 
 const ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
 const QUOTE_CHARS_MIN = 20; // a shorter text occurs in other memories by chance

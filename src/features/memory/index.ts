@@ -12,7 +12,7 @@ export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
 export { isOtherAgentsScope, personAgent } from './names.ts';
-export { type Embeddings, type EmbeddingsOptions, aReranker } from './embeddings.ts';
+export { type Embeddings, type EmbeddingsOptions, aReranker } from './embedding-options.ts';
 export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
 export { MemoryRefused } from './errors.ts';
 export type { MemoryOptions, MemoryPlan } from './options.ts';
@@ -32,9 +32,9 @@ export {
   importMemories,
   MemoryImportError,
 } from './transfer/import.ts';
-export { hostNames, listMemories, type StoredMemory } from './stored.ts';
-export { anEmbeddings } from './embeddings.ts';
+export { hostNames, listMemories, type StoredMemory } from './list-memories.ts';
+export { anEmbeddings } from './embedding-options.ts';
 export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
-export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './unlearned.ts';
+export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';
 export { type MemoryTarget, memoryTargets, searchedScopes, withMemory } from './targets.ts';

@@ -6,13 +6,13 @@ import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../core/protocol/index.ts';
 import type { Consistency } from './consistency.ts';
-import { anEmbeddings, aReranker, type Embeddings, type Reranker } from './embeddings.ts';
+import { anEmbeddings, aReranker, type Embeddings, type Reranker } from './embedding-options.ts';
 import type { EmbeddingAccount } from './io/vectors/embedder.ts';
 import type { Similar } from './io/index.ts';
 import { checkedRules, guardedMerge, type MergeFunction } from './merge-functions.ts';
 import type { Sharing } from './shared/link.ts';
 import { aGroup, type ConsensusGroup } from './consensus-options.ts';
-import type { PendingLearnRequest } from './unlearned.ts';
+import type { PendingLearnRequest } from './pending-learns.ts';
 
 /** The options of `openMemory`. */
 export interface MemoryOptions {

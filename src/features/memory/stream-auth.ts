@@ -7,7 +7,7 @@ import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { hex } from '../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../core/protocol/index.ts';
 import { MemoryRefused } from './errors.ts';
-import type { FrameTags, FramedStream } from './stream-line.ts';
+import type { FrameTags, FramedStream } from './stream-framing.ts';
 import type { TrustedPeer } from './stream-trust.ts';
 
 const CONTEXT = 'skein memory stream authentication 1';

@@ -16,7 +16,7 @@ import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
 import type { FrameSink, Route, StreamBus } from './stream-bus.ts';
-import { FramedStream } from './stream-line.ts';
+import { FramedStream } from './stream-framing.ts';
 
 const COMMAND = 'memory-sync';
 const CALL_MS = 86_400_000; // very long, because merging a large memory is slow and a crash closes the socket anyway

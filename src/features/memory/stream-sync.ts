@@ -23,7 +23,7 @@ import { agreedScopes, type SyncPeer, type Offered, type Sharing } from './shari
 import type { StreamAuth } from './stream-auth.ts';
 import type { Route } from './stream-bus.ts';
 import { connectPeer, type Endpoint, findServed, type SyncedMemory } from './stream-endpoint.ts';
-import { type ByteStream, FramedStream } from './stream-line.ts';
+import { type ByteStream, FramedStream } from './stream-framing.ts';
 import { type SyncProgress, Transfer } from './stream-transfer.ts';
 
 export type { ByteStream, SyncProgress };

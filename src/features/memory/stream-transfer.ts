@@ -9,7 +9,7 @@ import { errorMessage, TimeoutError } from '../../core/kernel/index.ts';
 import { MemoryRefused } from './errors.ts';
 import { CLOUD_EVENT, type FrameSink } from './stream-bus.ts';
 import type { Endpoint } from './stream-endpoint.ts';
-import type { FramedStream, Signal } from './stream-line.ts';
+import type { FramedStream, Signal } from './stream-framing.ts';
 
 const HEARTBEAT_MS = 5000;
 const SILENT_HEARTBEATS_MAX = 60; // loading a large memory blocks the peer's event loop

@@ -4,7 +4,7 @@ import { readCard } from './card.ts';
 import type { ScopeSettings } from './core/index.ts';
 import { committedRecords } from './maintenance.ts';
 import type { MemoryOptions } from './options.ts';
-import type { ByteStream } from './stream-line.ts';
+import type { ByteStream } from './stream-framing.ts';
 
 const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/;
 

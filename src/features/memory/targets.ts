@@ -3,7 +3,7 @@ import { reachMemory } from './connection.ts';
 import { hasMemory } from './location.ts';
 import type { MemoryOptions } from './options.ts';
 import type { MemoryAccess } from './remote.ts';
-import { hostNames, listMemories, type StoredMemory } from './stored.ts';
+import { hostNames, listMemories, type StoredMemory } from './list-memories.ts';
 
 export interface MemoryTarget {
   readonly options: MemoryOptions;

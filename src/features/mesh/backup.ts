@@ -11,7 +11,7 @@ import type { StoredWrite } from '../../core/ports/index.ts';
 import { meshHostName, MESH_REALM } from './io/index.ts';
 import { readStore } from '../../runtime/embedded/index.ts';
 import { writeAtomic, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
-import { commitOnce } from '../../platform/new-store.ts';
+import { commitOnce } from '../../platform/commit-once.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import type { RetainedBroadcast } from './broadcasts.ts';

@@ -2,14 +2,14 @@
 import type { Said } from './report.ts';
 import { incidentLines, refused } from './format.ts';
 import type { LiveMesh } from './live-mesh.ts';
-import { Conversation } from './sentences.ts';
+import { Conversation } from './conversation.ts';
 import type { MeshCommandRequest, MeshCommandReply } from './commands/types.ts';
 import { AdminCommands } from './commands/administration.ts';
 import { StatusCommands } from './commands/status.ts';
 import { JobCommands } from './commands/jobs.ts';
 import { MessagingCommands } from './commands/messaging.ts';
 import { lastBroadcast, recentActivity } from './commands/recent.ts';
-import { type SentenceModel, translateSentence } from './sentences/model.ts';
+import { type SentenceModel, translateSentence } from './natural-language/model.ts';
 
 export type { MeshCommandReply, MeshCommandRequest, MeshLive, MeshTop } from './commands/types.ts';
 

@@ -21,11 +21,11 @@ export {
 } from './live-mesh.ts';
 export { openMesh } from './open.ts';
 export type { Kpi, Kpis } from './kpis.ts';
-export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture, ARRIVAL as MESH_ARRIVAL } from './picture.ts';
+export { ARRIVAL, AGENT_STATES, type ClassPicture, type OperationPicture, ARRIVAL as MESH_ARRIVAL } from './monitor.ts';
 export type { MeshReport, Moment, Said } from './report.ts';
 export { restoreBackup } from './backup.ts';
-export type { Calibration } from './core/mesh-room.ts';
-export { type SentenceModel, translateSentence } from './sentences/model.ts';
+export type { Calibration } from './core/mesh-actor.ts';
+export { type SentenceModel, translateSentence } from './natural-language/model.ts';
 export { type SimulatedOperation, simulateMesh } from './simulate.ts';
 export { startGather } from './gather/engine.ts';
 export type {
@@ -39,5 +39,5 @@ export type {
 } from '../../platform/gather-types.ts';
 export { amountToCount } from './gather/tally.ts';
 export { GATHER_RULES, invite } from './gather/options.ts';
-export { parseSentence, type Reading } from './sentences/grammar.ts';
-export type { Call, Scope } from './sentences/calls.ts';
+export { parseSentence, type Reading } from './natural-language/grammar.ts';
+export type { Call, Scope } from './natural-language/calls.ts';

@@ -31,7 +31,7 @@ import { storePath } from '../../platform/mesh-store-path.ts';
 import type { BroadcastHistory } from './broadcasts.ts';
 import { type Kpis, computeKpis, type OperationEntry } from './kpis.ts';
 import { machineLoad, type MeshReport, type Moment, buildMoment, type Said } from './report.ts';
-import type { MeshMonitor } from './picture.ts';
+import type { MeshMonitor } from './monitor.ts';
 import type { MeshOptions, AskOptions, WorkOptions, Told, Begun, MeshFigures, SectorHealth } from './live/types.ts';
 import { agentsIn, targetMask, sectorHealth } from './live/targets.ts';
 import { MESH, type MeshParts, startMesh } from './live/start.ts';

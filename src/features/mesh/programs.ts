@@ -18,13 +18,14 @@ import {
   ownIdentity,
   type SupervisorClient,
 } from '../../runtime/embedded/index.ts';
-import { agentActivity, childEnv, freePort, resolveAgent } from '../run/adapters/index.ts';
+import { agentActivity, resolveAgent } from '../run/agents/io/index.ts';
+import { childEnv, freePort } from '../run/workspace/io/index.ts';
 import { LoopDetector } from '../../core/budget/index.ts';
 import { StagedAgents } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { withSandboxPaths } from '../run/adapters/sandbox-paths.ts';
+import { withSandboxPaths } from '../run/workspace/io/sandbox-paths.ts';
 import { type ProgramLimits, Spending } from './spending.ts';
 
 /** The number of successful jobs whose durations are kept, to estimate how long one takes. */

@@ -3,7 +3,7 @@ import { loadavg } from 'node:os';
 import { base64 } from '../../core/kernel/index.ts';
 import type { Calibration, Incident, MeshStatus } from './core/index.ts';
 import type { Kpis } from './kpis.ts';
-import type { OperationPicture } from './picture.ts';
+import type { OperationPicture } from './monitor.ts';
 
 /** A snapshot of all agents, for a map on which each agent has a fixed position. */
 export interface Moment {

@@ -1,27 +1,28 @@
 /** Maps the activity names of a run's actor to their implementations on this machine, which use git, checks and processes. */
 import { extname } from 'node:path';
 import { type ActivityIo, PureThread } from '../../runtime/embedded/index.ts';
-import { agentActivity, discardActivity, landActivity } from './adapters/index.ts';
-import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './io/index.ts';
-import { withTranscript } from './adapters/agents/transcript/recorder.ts';
-import { usingCheckout } from './adapters/repository/checkout-pool.ts';
-import { briefings } from './context/briefing.ts';
-import { withChangeSummaries } from './context/landed-changes.ts';
+import { agentActivity } from './agents/io/index.ts';
+import { discardActivity, landActivity } from './workspace/io/index.ts';
+import { probeActivity, type ProbeDependencies, sharedDirectory, vetActivity } from './goals/io/index.ts';
+import { withTranscript } from './agents/io/transcript/recorder.ts';
+import { usingCheckout } from './workspace/io/repository/checkout-pool.ts';
+import { briefings } from './agents/context/briefing.ts';
+import { withChangeSummaries } from './agents/context/landed-changes.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
-import { SKEIN_CODE_PATHS, VERSION } from './adapters/sandbox-paths.ts';
-import { groupingLandedChecks } from './verification/landed-checks.ts';
+import { SKEIN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
+import { groupingLandedChecks } from './checks/landed-checks.ts';
 import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
-import { mergingBaseline, resolutionTake } from './verification/merge-activities.ts';
-import { regenerating } from './verification/regenerated-compose.ts';
-import { runChecks } from './verification/run-checks.ts';
-import { screenedTake } from './verification/screened-take.ts';
+import { mergingBaseline, resolutionTake } from './delivery/merge-activities.ts';
+import { regenerating } from './delivery/regenerated-compose.ts';
+import { runChecks } from './checks/run-checks.ts';
+import { screenedTake } from './verdict/screened-take.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
-import { programDirectories, relocating } from './goal-programs.ts';
-import { failureText } from './core/landing/failure-text.ts';
-import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './core/screening/hand-written.ts';
-import { agentScopes } from './core/held.ts';
+import { programDirectories, relocating } from './goals/engine/goal-programs.ts';
+import { failureText } from './verdict/core/failure-text.ts';
+import { findCompiledOutput, isHandWritten, parseLinguistAttributes } from './verdict/core/screening/hand-written.ts';
+import { agentScopes } from './agents/core/halted-agents.ts';
 
 export type { WorkTable };
 
@@ -29,7 +30,7 @@ export type { WorkTable };
  * Creates the worker thread for the CPU-heavy functions in pure-functions.ts. That module has this file's extension, .ts or .js.
  */
 export function createPureThread(): PureThread {
-  return new PureThread(new URL(`./pure-functions${extname(import.meta.url)}`, import.meta.url));
+  return new PureThread(new URL(`./verdict/pure-functions${extname(import.meta.url)}`, import.meta.url));
 }
 
 export function createWorkActivities(options: WorkTableOptions): WorkTable {

@@ -1,9 +1,9 @@
 /** The dependencies that a run's activities receive when the run starts or resumes. */
 import type { work } from '../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
-import type { AskMemory } from './adapters/agents/needs.ts';
-import type { Meter } from './adapters/index.ts';
-import type { Services } from './io/index.ts';
+import type { AskMemory } from './agents/io/activity-dependencies.ts';
+import type { Meter } from './agents/io/index.ts';
+import type { Services } from './goals/io/index.ts';
 import type { RunNews } from './types.ts';
 
 /** The implementation of each activity, by name. */

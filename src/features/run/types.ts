@@ -4,7 +4,7 @@
  */
 import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
-import type { GoalPack } from './goal-types.ts';
+import type { GoalPack } from './goals/engine/goal-types.ts';
 import type { Allowances, Problem } from '../../platform/types.ts';
 import type { JournalVerdict } from '../../runtime/embedded/store/journal-check.ts';
 

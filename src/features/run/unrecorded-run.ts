@@ -17,10 +17,11 @@ import {
   repositoryPlaces,
   type ProcessIdentity,
 } from '../../runtime/embedded/index.ts';
-import { Meter, removeRun } from './adapters/index.ts';
-import { createServices } from './io/index.ts';
-import { openCheckoutPool } from './adapters/repository/checkout-pool.ts';
-import { removeInBackground } from './adapters/repository/remove-tree.ts';
+import { Meter } from './agents/io/index.ts';
+import { removeRun } from './workspace/io/index.ts';
+import { createServices } from './goals/io/index.ts';
+import { openCheckoutPool } from './workspace/io/repository/checkout-pool.ts';
+import { removeInBackground } from './workspace/io/repository/remove-tree.ts';
 import { createPureThread, createWorkActivities } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
 

@@ -6,8 +6,8 @@ import {
   type FaultClass,
   type FleetRequest,
   HOSTS_MAX,
-} from '../../runtime/simulation/spine/options.ts';
-import { CHECKERS } from '../../runtime/simulation/spine/watch.ts';
+} from '../../runtime/simulation/reference-fleet/options.ts';
+import { CHECKERS } from '../../runtime/simulation/reference-fleet/checkers.ts';
 
 export const SIMULATION: {
   readonly faultClasses: readonly FaultClass[];

@@ -20,7 +20,7 @@ import {
   readWitness,
   sealAtRest,
 } from '../../runtime/embedded/index.ts';
-import { bundleRefs, workingTrees } from '../../features/run/adapters/index.ts';
+import { bundleRefs, workingTrees } from '../../features/run/workspace/io/index.ts';
 import { ArchiveError, ArchiveWriter, copyDatabase, type StateFile, listStateFiles } from './io/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';

@@ -35,17 +35,7 @@ import {
   repositoryPlaces,
 } from '../../runtime/embedded/index.ts';
 import { syncPath, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
-import {
-  findCheckedOutRef,
-  type GitIo,
-  isOwnRef,
-  writeRefText,
-  readRefText,
-  ownRefs,
-  RESTORING_REF,
-  setOwnRefs,
-  unbundle,
-} from '../../features/run/adapters/index.ts';
+import { findCheckedOutRef, type GitIo, isOwnRef, writeRefText, readRefText, ownRefs, RESTORING_REF, setOwnRefs, unbundle } from '../../features/run/workspace/io/index.ts';
 import { Archive, ArchiveError, prepareRestoredDatabase, flushDirectory, type StateFile, partKind, listStateFiles } from './io/index.ts';
 import { BUNDLE, type BackupManifest, KEYS } from './backup.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';

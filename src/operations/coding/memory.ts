@@ -1,5 +1,5 @@
 /** Adapts a fleet's memory to the `AgentMemory` interface that the coding agents of a run use. */
-import { type Caller, fleetMemories } from '../../features/fleet/recall.ts';
+import { type Caller, fleetMemories } from '../../features/fleet/memory/context-methods.ts';
 import type { AgentContext } from '../../features/flow/index.ts';
 import type { AgentMemory } from '../../features/run/index.ts';
 

@@ -6,10 +6,10 @@
 import { randomUUID } from 'node:crypto';
 import { work } from '../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../core/kernel/index.ts';
-import { fleetMemories } from '../../features/fleet/recall.ts';
+import { fleetMemories } from '../../features/fleet/memory/context-methods.ts';
 import { type AgentContext, type Meter, meters, NonRetryableError } from '../../features/flow/index.ts';
 import { noteCall, readCaller, updateCaller } from '../../features/run/caller.ts';
-import { learnPending } from '../../features/run/context/learn-pending.ts';
+import { learnPending } from '../../features/run/agents/context/learn-pending.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
 import type { LiveRun, MergeOptions, RunView } from '../../features/run/index.ts';
 import { Halts, type Outcome } from '../../platform/index.ts';

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.ts';
 import { readCaller, type RunCaller } from '../../features/run/caller.ts';
 import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/run/config/index.ts';
-import { storeVersion } from '../../features/run/reputation/archive.ts';
+import { storeVersion } from '../../features/run/history/reputation/archive.ts';
 import type { RunRequest } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../core/ports/store.ts';
 import { readDeadLetters, retryOrDropLetter } from '../../platform/dead-letters.ts';
-import { listHosts } from '../../platform/home-hosts.ts';
+import { listHosts } from '../../platform/stored-hosts.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';

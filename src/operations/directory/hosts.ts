@@ -5,11 +5,11 @@
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { embeddedSource, readOutline } from '../../features/fleet/inspect/source.ts';
 import { readFlows } from '../../features/flow/inspect.ts';
-import { listMemories } from '../../features/memory/stored.ts';
+import { listMemories } from '../../features/memory/list-memories.ts';
 import { readShards } from '../../features/shards/inspect.ts';
 import { displayName } from '../../platform/host-address.ts';
 import { readDeadLetters } from '../../platform/dead-letters.ts';
-import { fetchHostHealth, type StoredHost } from '../../platform/home-hosts.ts';
+import { fetchHostHealth, type StoredHost } from '../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { type Attention, flowAttention, haltAttention, hostAttention, deadLetterAttention } from '../attention.ts';
 import { hostState } from '../attention.ts';

@@ -1,5 +1,5 @@
 /** The status, health and metrics of a state directory. */
-import { fetchHostHealth, listHosts, type StoredHost } from '../../platform/home-hosts.ts';
+import { fetchHostHealth, listHosts, type StoredHost } from '../../platform/stored-hosts.ts';
 import { ProblemError, unwrap } from '../../platform/problem.ts';
 import { hostAttention, type Health } from '../attention.ts';
 import { formatHalt } from '../halt-text.ts';

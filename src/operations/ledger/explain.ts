@@ -9,7 +9,7 @@ import { type Places, readStore, verifyLedger } from '../../runtime/embedded/ind
 import { refuse } from '../../platform/problem.ts';
 import { readCaller } from '../../features/run/caller.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
-import { parseEntryBody, journalGaps, readRunLogs, outcomeId, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/evidence/records.ts';
+import { parseEntryBody, journalGaps, readRunLogs, outcomeId, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
 import { LINES_MAX } from './explain-message.ts';
 import { inputLine } from './input-text.ts';

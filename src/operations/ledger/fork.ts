@@ -9,13 +9,13 @@ import { decodeLedgerHeader } from '../../core/protocol/index.ts';
 import { work } from '../../core/contracts/index.ts';
 import { type Places, verifyLedger } from '../../runtime/embedded/index.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
-import { commitOnce } from '../../platform/new-store.ts';
+import { commitOnce } from '../../platform/commit-once.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
-import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/run/evidence/receipts.ts';
-import { rebuildRunRecords } from '../../features/run/evidence/rebuilt-run.ts';
-import { journalGaps, isOfEarlierVersion, readRunLogs, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/evidence/records.ts';
-import { replayRunSession } from '../../features/run/evidence/replay.ts';
+import { hasRecordsHash, summarizeForFork, ledgerDiscrepancies } from '../../features/run/history/verify-records.ts';
+import { rebuildRunRecords } from '../../features/run/history/rebuilt-run.ts';
+import { journalGaps, isOfEarlierVersion, readRunLogs, refuseIncompleteJournal, refuseLedgerMismatch } from '../../features/run/history/run-logs.ts';
+import { replayRunSession } from '../../features/run/history/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { runHostIdentity } from '../../features/run/work-host.ts';
 

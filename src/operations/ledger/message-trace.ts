@@ -9,7 +9,7 @@ import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
 import { idempotencyKeyForName } from '../../features/flow/client.ts';
-import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/evidence/records.ts';
+import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
 import { inputLine } from './input-text.ts';

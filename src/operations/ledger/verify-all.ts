@@ -20,7 +20,7 @@ import { hostAddress } from '../../platform/host-address.ts';
 import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
-import { verifyRun } from '../../features/run/evidence/receipts.ts';
+import { verifyRun } from '../../features/run/history/verify-records.ts';
 import type { LedgerReport } from '../../features/run/types.ts';
 import type { FleetLedgers } from './types.ts';
 import type { Outcome } from '../../platform/types.ts';

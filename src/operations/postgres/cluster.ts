@@ -4,7 +4,7 @@ import { type ClusterClient, connectCluster, type ConnectClusterOptions } from '
 import { openDatabase } from '../../features/fleet/cluster/client.ts';
 import { ClusterHaltLog } from '../../features/fleet/cluster/control/halt-log.ts';
 import { migrateControl } from '../../features/fleet/cluster/control/tables.ts';
-import { recordPaths } from '../../features/fleet/cluster/home.ts';
+import { recordPaths } from '../../features/fleet/cluster/node-record.ts';
 import type { Database } from '../../runtime/postgres/index.ts';
 import type { Location } from '../location.ts';
 import { Resources } from '../resources.ts';

@@ -2,10 +2,10 @@
 import { randomBytes } from 'node:crypto';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
-import { diskSpaceProblem } from '../../features/run/disk-space.ts';
-import { DRAFT_PREFIX, draftWithAgent } from '../../features/run/drafting/draft-with-agent.ts';
-import { checkOutput, readSpec } from '../../features/run/drafting/files.ts';
-import type { DraftOptions, PlanDraft } from '../../features/run/drafting/types.ts';
+import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
+import { DRAFT_PREFIX, draftWithAgent } from '../../features/run/tasks/drafting/draft-with-agent.ts';
+import { checkOutput, readSpec } from '../../features/run/tasks/drafting/files.ts';
+import type { DraftOptions, PlanDraft } from '../../features/run/tasks/drafting/types.ts';
 import { haltScopes } from '../../features/run/halt-scopes.ts';
 import type { RunRequest } from '../../features/run/types.ts';
 import type { Site } from './run-records.ts';

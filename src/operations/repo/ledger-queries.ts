@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import type { host } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { VerifyOptions } from '../../runtime/embedded/index.ts';
-import { allocateRun, ensureBranch } from '../../features/run/adapters/repository/open.ts';
+import { allocateRun, ensureBranch } from '../../features/run/workspace/io/repository/open.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { proveEntry } from '../../runtime/embedded/store/proof.ts';
 import { readDeadLetters, retryOrDropLetter } from '../../platform/dead-letters.ts';
@@ -11,7 +11,7 @@ import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
-import { verifyRun } from '../../features/run/evidence/receipts.ts';
+import { verifyRun } from '../../features/run/history/verify-records.ts';
 import type { DeadLetterDone, Explanation, Outcome } from '../../platform/types.ts';
 import type { LedgerReport, ReplayReport } from '../../features/run/types.ts';
 import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
@@ -59,7 +59,7 @@ export function prove(site: Site, run: string, entry: number): Promise<Outcome<E
 
 export function replay(site: Site, run: string): Promise<Outcome<ReplayReport>> {
   return withLedger(site, run, async () =>
-    (await import('../../features/run/evidence/replay.ts')).replayRun(site.places, site.repository, run),
+    (await import('../../features/run/history/replay.ts')).replayRun(site.places, site.repository, run),
   );
 }
 

@@ -3,10 +3,10 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { checkArgument, checkOptions, is } from '../../core/kernel/options.ts';
 import { withCheckedArguments } from './arguments.ts';
-import type { GitIo } from '../../features/run/adapters/index.ts';
+import type { GitIo } from '../../features/run/workspace/io/index.ts';
 import { direct } from '../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { locateRepository } from '../../features/run/adapters/repository/open.ts';
+import { locateRepository } from '../../features/run/workspace/io/repository/open.ts';
 import type { AgentMemory } from '../../features/run/types.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -18,7 +18,7 @@ import { land, publish, publishTasks, recordSent } from './land.ts';
 import { orderHalt } from './run-halts.ts';
 import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
 
-export { schemaLibrary } from '../../runtime/embedded/checking.ts'; // loading this module registers the schema library
+export { schemaLibrary } from '../../runtime/embedded/schema-library.ts'; // loading this module registers the schema library
 
 /**
  * Opens the git repository that contains the directory `cwd`, and finishes an interrupted `skein restore` there.
@@ -100,7 +100,7 @@ function createRuns(site: Site): Fleet {
   const starting = () => import('./run-start.ts');
   const editing = () => import('../../features/run/delivery/edit-tasks.ts');
   const retention = () => import('./retention.ts');
-  const reputation = () => import('../../features/run/reputation/reputation.ts');
+  const reputation = () => import('../../features/run/history/reputation/reputation.ts');
   const fleet = withCheckedArguments({
     repository,
     home: places.home,

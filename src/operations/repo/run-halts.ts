@@ -46,7 +46,7 @@ async function scopesIfUnmatched(site: Site, { id: halt, scope, answers }: HaltR
     for (const one of runScopes) known.add(one);
   }
   if (known.has(scope)) return null;
-  const { listHosts } = await import('../../platform/home-hosts.ts');
+  const { listHosts } = await import('../../platform/stored-hosts.ts');
   const stored = listHosts(site.places.home).hosts.flatMap(({ label, realm, id }) => [
     label,
     `host/${id}`,

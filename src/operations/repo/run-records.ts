@@ -5,16 +5,16 @@ import { join } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import { NewerStoreError, StoreError } from '../../core/ports/store.ts';
 import type { Places, StoreReading } from '../../runtime/embedded/index.ts';
-import type { GitIo } from '../../features/run/adapters/index.ts';
+import type { GitIo } from '../../features/run/workspace/io/index.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { claimedRuns, emptyRunClaimTime, workingTrees } from '../../features/run/adapters/repository/claims.ts';
+import { claimedRuns, emptyRunClaimTime, workingTrees } from '../../features/run/workspace/io/repository/run-claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
-import { directorySize } from '../../features/run/disk-space.ts';
+import { directorySize } from '../../features/run/plan/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
@@ -98,7 +98,7 @@ export async function runMetrics(site: Site, run: string): Promise<Outcome<strin
 }
 
 export async function runEvidence(site: Site, run: string, commits: readonly string[]): Promise<RunEvidence> {
-  const { readEvidence } = await import('../../features/run/evidence/evidence.ts');
+  const { readEvidence } = await import('../../features/run/history/evidence.ts');
   return readEvidence(site.io, site.repository, site.places.store(run), site.places.witness, commits);
 }
 

@@ -1,19 +1,19 @@
 /** Opens the host of a run: to start it, to resume it, or to apply a review decision. */
 import type { work } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { allocateRun, ensureBranch, openRepository } from '../../features/run/adapters/repository/open.ts';
+import { allocateRun, ensureBranch, openRepository } from '../../features/run/workspace/io/repository/open.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
-import type { LiveOptions } from '../../features/run/live.ts';
-import type { Machines } from '../../features/run/remote/remote-workers.ts';
-import { isFree, type DailyBudgetStore, reserveDailyBudget, spentBy } from '../../features/run/daily-budget.ts';
+import type { LiveOptions } from '../../features/run/live-run.ts';
+import type { Machines } from '../../features/run/agents/remote/remote-workers.ts';
+import { isFree, type DailyBudgetStore, reserveDailyBudget, spentBy } from '../../features/run/plan/daily-budget.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { ReplySite } from '../../features/run/delivery/reply-to-task.ts';
 import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts';
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
-import { loadStandings, withReputations } from '../../features/run/reputation/reputation.ts';
-import { diskSpaceProblem } from '../../features/run/disk-space.ts';
+import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
+import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
 import type { Outcome, RaisedLimit } from '../../platform/types.ts';
 import type {
   LiveRun,
@@ -40,7 +40,7 @@ const DAYS_KEPT = 7;
 export async function prepareRun(site: Site, request: RunRequest): Promise<Outcome<Prepared>> {
   const opened = await openRepository(site.io, site.repository, request.base);
   if (!opened.ok) return refuse('missing', opened.message, [], opened.todo);
-  const { prepare } = await import('../../features/run/prepare.ts');
+  const { prepare } = await import('../../features/run/plan/prepare.ts');
   return prepare(site.io, opened, request, (agents) => withReputations(site, agents));
 }
 
@@ -91,7 +91,7 @@ export async function startRun(
   });
   if (!live.ok) await dropRun(site, run, { force: false }); // the run has no work yet
   // Adds earlier runs to memory. After a failure the next run, or `skein memory`, tries again.
-  else void import('../../features/run/run-memory.ts').then(({ rememberRuns }) => rememberRuns(site.repository)).catch(() => 0);
+  else void import('../../features/run/history/run-memory.ts').then(({ rememberRuns }) => rememberRuns(site.repository)).catch(() => 0);
   return live;
 }
 
@@ -196,7 +196,7 @@ export async function limitsRaisedBy(site: Site, run: string, changed: ResumeLim
 }
 
 async function openRun(site: Site, options: LiveOptions): Promise<Outcome<LiveRun>> {
-  const { openLiveRun, RunIsLive } = await import('../../features/run/live.ts');
+  const { openLiveRun, RunIsLive } = await import('../../features/run/live-run.ts');
   const { CannotStart } = await import('../../platform/open-host.ts');
   try {
     return { ok: true, value: await openLiveRun({ ...options, memory: site.memory }) };
@@ -266,8 +266,8 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
 async function openMachines(names: readonly string[], sandbox: work.RunSpec['sandbox']): Promise<Outcome<Machines | null>> {
   if (names.length === 0) return { ok: true, value: null };
   const [{ Machines: RemoteMachines }, { VERSION }] = await Promise.all([
-    import('../../features/run/remote/remote-workers.ts'),
-    import('../../features/run/adapters/sandbox-paths.ts'),
+    import('../../features/run/agents/remote/remote-workers.ts'),
+    import('../../features/run/workspace/io/sandbox-paths.ts'),
   ]);
   return RemoteMachines.open(names, { version: VERSION, sandbox });
 }

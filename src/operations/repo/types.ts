@@ -1,8 +1,8 @@
 /** The interface that `openRuns` returns: every operation on the runs, halts and ledgers of one repository. */
-import type { DraftOptions, PlanDraft } from '../../features/run/drafting/types.ts';
+import type { DraftOptions, PlanDraft } from '../../features/run/tasks/drafting/types.ts';
 import type { host } from '../../core/contracts/index.ts';
 import type { HaltAuthority } from '../../core/protocol/index.ts';
-import type { AgentList } from '../../features/run/reputation/types.ts';
+import type { AgentList } from '../../features/run/history/reputation/types.ts';
 import type {
   AgentChoice,
   RunView,

@@ -12,10 +12,10 @@ import type { HaltAck, Operator, Places, HaltParticipant } from '../../runtime/e
 import { openOperator } from '../../runtime/embedded/halt/operator.ts';
 import { isHaltPending } from '../../runtime/embedded/halt/pending.ts';
 import { mayBeAffectedByHalt, HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
-import { createStateDirectory } from '../../runtime/embedded/home.ts';
+import { createStateDirectory } from '../../runtime/embedded/state-directory.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
-import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/warden/record.ts';
+import { cleanUp as cleanWardenRecord } from '../../runtime/embedded/supervisor/record.ts';
 import type { HaltAuthority, HaltOrder } from '../../core/protocol/index.ts';
 import { haltEpoch, haltId, HALTS_ONLY, withAncestors } from '../../core/protocol/halt-order.ts';
 import { LEASE_LIFE } from '../../core/protocol/lease-keeper.ts';

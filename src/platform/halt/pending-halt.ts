@@ -9,8 +9,8 @@ import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { clearPendingHalt, isHaltPending, markHaltPending, PENDING_HALT } from '../../runtime/embedded/halt/pending.ts';
 import { HaltRegister, type HaltParticipant } from '../../runtime/embedded/halt/register.ts';
 import { isAlive } from '../../runtime/embedded/process-identity.ts';
-import { cleanUp } from '../../runtime/embedded/warden/record.ts';
-import type { StoredHost } from '../home-hosts.ts';
+import { cleanUp } from '../../runtime/embedded/supervisor/record.ts';
+import type { StoredHost } from '../stored-hosts.ts';
 import { refuse } from '../problem.ts';
 import type { HaltReport, HaltRow } from './types.ts';
 import type { Outcome, Problem } from '../types.ts';
@@ -95,7 +95,7 @@ export function recordPendingHalt(path: string, register: HaltRegister, { name, 
 
 /** Stops the live hosts over their command sockets, which needs no disk space. Returns those that confirmed. */
 async function stopHosts(home: string): Promise<readonly StoredHost[]> {
-  const [{ listHosts }, { askHost }] = await Promise.all([import('../home-hosts.ts'), import('../host-commands.ts')]);
+  const [{ listHosts }, { askHost }] = await Promise.all([import('../stored-hosts.ts'), import('../host-commands.ts')]);
   const live = listHosts(home).hosts.filter(({ pid }) => pid !== null);
   const answers = await Promise.all(live.map(({ store }) => askHost(store, { verb: 'halt-unrecorded' })));
   return live.filter((_, i) => typeof answers[i] === 'object' && answers[i].ok);

@@ -13,7 +13,7 @@ import { witnessPath } from '../../runtime/embedded/places.ts';
 import { readEntries } from '../../runtime/embedded/store/entries.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
 import { readWitness } from '../../runtime/embedded/store/witness.ts';
-import { commitOnce } from '../new-store.ts';
+import { commitOnce } from '../commit-once.ts';
 
 /** The ledger's name in `skein verify`. */
 export const POLICY_LEDGER = 'policy';

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import type { work } from '../../core/contracts/index.ts';
 
-/** What the program may access. `none` is unrestricted. The other modes need a sandbox backend (see `warden/sandbox.ts`). */
+/** What the program may access. `none` is unrestricted. The other modes need a sandbox backend (see `supervisor/sandbox.ts`). */
 export interface Sandbox {
   readonly mode: 'full' | 'network only' | 'none';
   /** Absolute directories that stay writable under `full`. */
@@ -25,7 +25,7 @@ export interface Sandbox {
   readonly preserved?: readonly string[];
   /** A file below a `preserved` path that only the program sees. It is omitted if that path cannot be made writable. */
   readonly privateFile?: { readonly path: string; readonly text: string };
-  /** Build caches whose writes go to disk instead of memory. Needs `layersOnDisk` (warden/sandbox.ts). */
+  /** Build caches whose writes go to disk instead of memory. Needs `layersOnDisk` (supervisor/sandbox.ts). */
   readonly caches?: readonly CacheLayer[];
   /** True when the program runs the user's own commit, so that what it adds to build caches may be shared with later programs. */
   readonly seedsCaches?: boolean;

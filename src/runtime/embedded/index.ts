@@ -1,5 +1,5 @@
 /** The single-machine runtime: the ports implemented with the real clock, real processes and SQLite. */
-export { schemaLibrary } from './checking.ts'; // importing this also registers the schema library's loader
+export { schemaLibrary } from './schema-library.ts'; // importing this also registers the schema library's loader
 export { type ActivityFunction, type ActivityIo, ActivityError, rejectOnInterruption, InterruptedError } from './activity.ts';
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, errorToOutcome } from './activities.ts';
 export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-file.ts';
@@ -86,14 +86,14 @@ export {
   verifyReview,
   NewerPolicyFormatError,
 } from './policy/files.ts';
-export { connectSupervisor, type SupervisorClient, type SupervisorOptions } from './warden/client.ts';
-export { cleanUp as cleanWardenRecord } from './warden/record.ts';
-export type { CleanupCounts, ProcessStatus, SupervisorStatus } from './warden/wire.ts';
-export { detectSandbox, type SandboxSupport } from './warden/sandbox.ts';
-export { namespaceRemedy, readRestrictions } from './warden/remedy.ts';
+export { connectSupervisor, type SupervisorClient, type SupervisorOptions } from './supervisor/client.ts';
+export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
+export type { CleanupCounts, ProcessStatus, SupervisorStatus } from './supervisor/wire.ts';
+export { detectSandbox, type SandboxSupport } from './supervisor/sandbox.ts';
+export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';
-export { createStateDirectory, makePrivate } from './home.ts';
+export { createStateDirectory, makePrivate } from './state-directory.ts';
 export { type Readiness, serveHealth, type HealthServer, handleHealthRequest, listen } from './health-server.ts';
 export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson } from './http-guard.ts';
 export { PureThread } from './pure.ts';
@@ -187,9 +187,9 @@ export { PendingInputs, DIGESTED_REALM, isOutgoing } from './store/journal.ts';
 export type { CacheLayer } from './exec.ts';
 export { dueTokens, containsLogin, parseEntries } from './login-file.ts';
 export { removeAbandoned } from './paths.ts';
-export { recordCopies, saveTokens } from './warden/login-copies.ts';
-export { hasLayers, layersOnDisk, viewStore } from './warden/sandbox.ts';
-export { collectErrors, readLoginEntries } from './warden/state-view.ts';
+export { recordCopies, saveTokens } from './supervisor/login-copies.ts';
+export { hasLayers, layersOnDisk, viewStore } from './supervisor/sandbox.ts';
+export { collectErrors, readLoginEntries } from './supervisor/state-view.ts';
 export {
   type DataKey,
   loadDataKey,

@@ -7,7 +7,7 @@
 import { statSync } from 'node:fs';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
 import type { Register, RegisterChange, Registered, Swapped } from '../../core/ports/index.ts';
-import { assertFits, RegisterError } from '../../core/ports/register.ts';
+import { assertFits, RegisterError } from '../../core/ports/coordination-store.ts';
 import { fullJitter } from '../../core/structures/retry.ts';
 import { checkFileFormat } from './format-version.ts';
 import { joinInterval } from './shared-interval.ts';

@@ -27,7 +27,7 @@ export { type CrashKind, SimDisk, SimStore, type SimStoreOptions } from './store
 export { type Scheduled, Timeline } from './timeline.ts';
 export { FROZEN, type LossReason, type NetworkFaults, type EncodedFrame, SimNetwork, type SimNetworkOptions, type Wire } from './network.ts';
 export { SimHalt, type SimHaltOptions, SimHaltRegister } from './halt.ts';
-export * as referenceFleet from './spine/index.ts';
-export { AGENTS_MAX, drawFleet, FAULT_CLASSES, type FaultClass, type FleetRequest, HOSTS_MAX } from './spine/options.ts';
-export { CHECKERS } from './spine/watch.ts';
+export * as referenceFleet from './reference-fleet/index.ts';
+export { AGENTS_MAX, drawFleet, FAULT_CLASSES, type FaultClass, type FleetRequest, HOSTS_MAX } from './reference-fleet/options.ts';
+export { CHECKERS } from './reference-fleet/checkers.ts';
 export { codecWire } from './codec-wire.ts';

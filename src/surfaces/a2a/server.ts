@@ -14,7 +14,7 @@ import { Calls } from '../shared/calls.ts';
 import { formatAuthority, hasToken } from '../shared/token.ts';
 import { fleetHandler, fleetSkills } from './fleet-tasks.ts';
 import { jsonRpcEndpoint, refusal } from './json-rpc.ts';
-import { DurableTaskStore, RunExecutor } from './work.ts';
+import { DurableTaskStore, RunExecutor } from './run-executor.ts';
 
 interface RunOptions {
   readonly repository: string;

@@ -1,5 +1,5 @@
 /** Connects `skein mcp` and `skein a2a` to the running fleet that `--fleet` names. */
-import { MessageClient } from '../../features/fleet/message-client.ts';
+import { MessageClient } from '../../features/fleet/client/message-client.ts';
 import { SkeinError } from '../../core/kernel/index.ts';
 import { connectToFleet } from '../../operations/running-fleet.ts';
 import type { Outcome } from '../../platform/index.ts';

@@ -1,7 +1,7 @@
 /** Turns the route table into a Hono app: authentication, validation, streams and errors. */
 import { Hono } from 'hono';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
-import { REQUEST_ENDED } from '../../features/fleet/abort.ts';
+import { REQUEST_ENDED } from '../../features/fleet/client/abort.ts';
 import { findAsset, PAGE_POLICY } from '../console/index.ts';
 import type { Access } from './access/index.ts';
 import type { Person, Role } from './person.ts';

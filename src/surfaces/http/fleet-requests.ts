@@ -1,9 +1,9 @@
 /** The parameter schemas and request helpers shared by the routes that talk to a running fleet. */
 import { randomUUID } from 'node:crypto';
-import type { FleetConnection } from '../../features/fleet/connection.ts';
-import { remoteAccess } from '../../features/fleet/remote-access.ts';
-import { ResultWaiters } from '../../features/fleet/results.ts';
-import type { FleetRequest, FleetSummary } from '../../features/fleet/wire.ts';
+import type { FleetConnection } from '../../features/fleet/client/connection.ts';
+import { remoteAccess } from '../../features/fleet/client/remote-access.ts';
+import { ResultWaiters } from '../../features/fleet/client/results.ts';
+import type { FleetRequest, FleetSummary } from '../../features/fleet/client/wire.ts';
 import type { Receipt, SendOptions } from '../../features/flow/index.ts';
 import type { MessageAccess } from '../../features/flow/message-access.ts';
 import { type MessageMethods, messageMethods } from '../../features/flow/message-methods.ts';

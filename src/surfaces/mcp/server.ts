@@ -4,7 +4,7 @@
  */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient } from '../../features/fleet/index.ts';
-import { serveMemoryTools } from '../../features/run/context/attempt-memory.ts';
+import { serveMemoryTools } from '../../features/run/agents/context/attempt-memory.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { ProblemError } from '../../platform/problem.ts';
 import { Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';

@@ -1,6 +1,6 @@
 /** The input of a run's HTML report, and the choice of the commits whose diffs it shows. */
 import type { RunEvidence, RunView } from '../../features/run/index.ts';
-import type { TranscriptEvent } from '../../features/run/transcripts.ts';
+import type { TranscriptEvent } from '../../features/run/history/transcripts.ts';
 import type { RunSummary } from '../shared/schema.ts';
 
 export interface ReportData {

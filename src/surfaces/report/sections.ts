@@ -5,7 +5,7 @@
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
-import { type Credit, runCredit } from '../../features/run/reputation/credit.ts';
+import { type Credit, runCredit } from '../../features/run/history/reputation/credit.ts';
 import { awaitsPerson, checkStatusText, costText, unfinishedText } from '../shared/summary-text.ts';
 import { clock, costAmount, plural } from '../shared/terminal.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';

@@ -14,7 +14,7 @@ export type SavedReport = { readonly path: string; readonly note: null } | { rea
 export async function keepReport(runs: Fleet, summary: RunSummary, view: RunView): Promise<SavedReport> {
   try {
     const { reportPage } = await import('./page.ts');
-    const { lastEvents } = await import('../../features/run/transcripts.ts');
+    const { lastEvents } = await import('../../features/run/history/transcripts.ts');
     const activity: ReportData['activity'] = (task, fence) =>
       lastEvents(runs.repository, summary.run, { task, fence }, EVENTS_READ);
     const evidence = await runs.evidence(summary.run, commitsToShow(summary));

@@ -1,7 +1,7 @@
 /** Follows the transcripts of a run to show what each agent is doing now and its last message. */
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
-import { RunTranscripts, type TranscriptEvent } from '../../features/run/transcripts.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../features/run/history/transcripts.ts';
 import { clean, clip, type Style, symbol } from './terminal.ts';
 
 /** The current activity in one attempt at a task. `fence` is the attempt's number. */

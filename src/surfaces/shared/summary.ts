@@ -308,7 +308,7 @@ export function verdictDocument(verdict: work.VerdictSummary): RunSummary['tasks
 
 /** Estimates whether concurrent agents would help. Only for runs that looked for work, because it loads the planner. */
 export async function estimateSwarm(view: RunView): Promise<SwarmView | null> {
-  return view.probes.length === 0 ? null : (await import('../../features/run/swarm.ts')).estimateParallelism(view);
+  return view.probes.length === 0 ? null : (await import('../../features/run/plan/swarm.ts')).estimateParallelism(view);
 }
 
 function swarmDocument(swarm: SwarmView | null): RunSummary['swarm'] {

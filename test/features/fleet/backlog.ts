@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
 import { Backlog } from '../../../src/features/fleet/backlog/table.ts';
 import { ClosedError } from '../../../src/core/kernel/index.ts';
-import { FleetConnection } from '../../../src/features/fleet/connection.ts';
+import { FleetConnection } from '../../../src/features/fleet/client/connection.ts';
 import { runCli } from './places.ts';
 
 const fields = Type.Object({ key: Type.Optional(Type.String()), n: Type.Unknown() });

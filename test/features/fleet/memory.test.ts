@@ -1,10 +1,10 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { FleetMemory } from '../../../src/features/fleet/fleet-memory.ts';
+import { FleetMemory } from '../../../src/features/fleet/memory/fleet-memory.ts';
 import { fleet } from '../../../src/features/fleet/index.ts';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
-import { listMemories } from '../../../src/features/memory/stored.ts';
+import { listMemories } from '../../../src/features/memory/list-memories.ts';
 import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
 import { filesHolding } from '../memory/erased-text.ts';
 import { newHome, opened } from './running-fleets.ts';

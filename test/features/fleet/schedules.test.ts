@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ClockReport, fleet } from '../../../src/features/fleet/index.ts';
-import { Timetable } from '../../../src/features/fleet/schedules.ts';
+import { Timetable } from '../../../src/features/fleet/schedules/schedules.ts';
 import { agent, defineContract, Type } from '../../../src/index.ts';
 import { newHome, opened } from './running-fleets.ts';
 

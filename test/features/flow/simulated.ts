@@ -3,7 +3,7 @@ import { host as own } from '../../../src/core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../../src/core/protocol/index.ts';
 import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../src/core/ports/index.ts';
 import { SimHost, type SimHostOptions } from '../../../src/runtime/simulation/index.ts';
-import { changed as changedRoom } from '../../runtime/simulation/spine/planted.ts';
+import { changed as changedRoom } from '../../runtime/simulation/reference-fleet/planted.ts';
 
 /** The flow actor with a planted bug. */
 export const changed: typeof changedRoom = (room, parts) => ({ ...changedRoom(room, parts), coldTables: room.coldTables ?? [] });

@@ -1,8 +1,8 @@
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { PendingLearns } from '../../../src/features/fleet/fleet-memory-pending.ts';
-import { FleetMemory } from '../../../src/features/fleet/fleet-memory.ts';
+import { PendingLearns } from '../../../src/features/fleet/memory/fleet-memory-pending.ts';
+import { FleetMemory } from '../../../src/features/fleet/memory/fleet-memory.ts';
 import { agent, defineContract, fleet, NonRetryableError, openMemory, Type } from '../../../src/index.ts';
 import { newHome } from '../fleet/running-fleets.ts';
 import { filesHolding } from './erased-text.ts';

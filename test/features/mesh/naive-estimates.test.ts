@@ -21,7 +21,7 @@ import {
 } from '../../../src/features/mesh/core/index.ts';
 import { CircuitBreaker } from '../../../src/core/structures/index.ts';
 import { PlannerRounds as Fleet, TAU } from '../../../src/features/mesh/simulation/planner.ts';
-import { LatencyModel, LATENCY_MODEL } from '../../../src/features/mesh/simulation/truth.ts';
+import { LatencyModel, LATENCY_MODEL } from '../../../src/features/mesh/simulation/latency-model.ts';
 
 /** The naive formulas. */
 const seed = {

@@ -1,9 +1,9 @@
 /** The grammar of operator sentences. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isChange } from '../../../src/features/mesh/sentences/calls.ts';
-import { nearestCommands, parseSentence } from '../../../src/features/mesh/sentences/grammar.ts';
-import { listTargets } from '../../../src/features/mesh/sentences/references.ts';
+import { isChange } from '../../../src/features/mesh/natural-language/calls.ts';
+import { nearestCommands, parseSentence } from '../../../src/features/mesh/natural-language/grammar.ts';
+import { listTargets } from '../../../src/features/mesh/natural-language/references.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { NO, REFUSED, UNDERSTOOD, YES } from './sentences-table.ts';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { expect } from 'vitest';
 import { work } from '../../../src/core/contracts/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
-import { verifyRun } from '../../../src/features/run/evidence/receipts.ts';
+import { verifyRun } from '../../../src/features/run/history/verify-records.ts';
 import { repositoryPlaces, readStore, type StoreReading } from '../../../src/runtime/embedded/index.ts';
 import { type Ended, environment, killHard, leftOver, skein, type Skein, until, wardenOf } from './process.ts';
 import { git, repository, temporary } from './repositories.ts';

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { shrinkSeed, simulateSeed } from '../../../src/features/simulate/seeds.ts';
-import { PLANTED } from '../../runtime/simulation/spine/planted.ts';
+import { PLANTED } from '../../runtime/simulation/reference-fleet/planted.ts';
 
 const BIN = new URL('../../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
 
@@ -40,7 +40,7 @@ describe('skein simulate', () => {
   });
 
   it('gives a seed the same hash without any compiler', () => {
-    const program = withoutTypes(['src/runtime/simulation/index.ts', 'src/runtime/embedded/checking.ts'], ([entry, checking]) => [
+    const program = withoutTypes(['src/runtime/simulation/index.ts', 'src/runtime/embedded/schema-library.ts'], ([entry, checking]) => [
       `import '${checking}';`,
       `import { referenceFleet } from '${entry}';`,
       `console.log(referenceFleet.runFleet(referenceFleet.drawFleet({ seed: '11', storm: 4000, hosts: 4, without: ['disk'] })).hash);`,

@@ -16,7 +16,7 @@ import {
   type RunView,
 } from '../../../src/index.ts';
 import { viewFromRecords } from '../../../src/features/run/projection.ts';
-import { ledgerDiscrepancies, verifyRun } from '../../../src/features/run/evidence/receipts.ts';
+import { ledgerDiscrepancies, verifyRun } from '../../../src/features/run/history/verify-records.ts';
 import { hex, type Id } from '../../../src/core/kernel/index.ts';
 import type { RecordWrite, Actor } from '../../../src/core/ports/index.ts';
 import { defineContract, KeyChain, succeedKey, Type } from '../../../src/core/protocol/index.ts';

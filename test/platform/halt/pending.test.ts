@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { Halts } from '../../../src/platform/halt/halts.ts';
 import { repositoryPlaces, watchHalts } from '../../../src/runtime/embedded/index.ts';
 import { temporary } from '../../features/run/repository/support.ts';
-import { until } from '../../runtime/warden/world.ts';
+import { until } from '../../runtime/supervisor/world.ts';
 
 it('stops everything, lets nothing start, and becomes an order once there is room', async () => {
   const places = repositoryPlaces(temporary());

@@ -14,7 +14,7 @@ import {
   watchHalts,
 } from '../../../src/runtime/embedded/index.ts';
 import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
-import { alive, mark, until, world, type World } from '../../runtime/warden/world.ts';
+import { alive, mark, until, world, type World } from '../../runtime/supervisor/world.ts';
 import type { HostRequest } from './host.ts';
 
 let place: World;

@@ -15,7 +15,7 @@ import {
 } from '../../../src/runtime/embedded/index.ts';
 import { machineNow } from '../../../src/runtime/embedded/halt/register.ts';
 import { LEASE_LIFE } from '../../../src/core/protocol/index.ts';
-import { until } from '../../runtime/warden/world.ts';
+import { until } from '../../runtime/supervisor/world.ts';
 
 interface Place {
   readonly register: HaltRegister;

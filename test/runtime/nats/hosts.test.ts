@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { openShard, type Shard, type ShardPlan } from '../../../src/index.ts';
 import { kill, killAll, numbers, report, startHost, to, told, until } from '../bus/host-processes.ts';
 import { movesConformance } from '../../core/ports/moves.ts';
-import { judged, runClient } from '../register/history.ts';
+import { judged, runClient } from '../coordination-store/history.ts';
 import { hasNats, NatsServer } from './server.ts';
 
 const CALLS_MAX = 100_000; // more than there is time for

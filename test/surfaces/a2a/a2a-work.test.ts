@@ -6,7 +6,7 @@ import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
 import { expect, it } from 'vitest';
 import { identityOf, type KeptRecords } from '../../../src/index.ts';
-import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/work.ts';
+import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/run-executor.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
 
 const sdk = { ...core, ...server };

@@ -6,7 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { agent, defineContract, NonRetryableError, openFlow, openHost, openMemory, Type } from '../../../src/index.ts';
 import { askHost } from '../../../src/platform/host-commands.ts';
-import { listHosts } from '../../../src/platform/home-hosts.ts';
+import { listHosts } from '../../../src/platform/stored-hosts.ts';
 import { main } from '../../../src/surfaces/cli/main.ts';
 import { processSurface } from '../../../src/surfaces/cli/process.ts';
 

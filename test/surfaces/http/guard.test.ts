@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { fleetProbes } from '../../../src/features/fleet/health.ts';
+import { fleetProbes } from '../../../src/features/fleet/monitoring/health.ts';
 import { openModels } from '../../../src/features/models/index.ts';
 import { createGuardedServer, listen } from '../../../src/platform/index.ts';
 import { Clients } from '../../../src/runtime/embedded/http-guard-clients.ts';

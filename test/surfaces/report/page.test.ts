@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { runCredit } from '../../../src/features/run/reputation/credit.ts';
+import { runCredit } from '../../../src/features/run/history/reputation/credit.ts';
 import type { ReportData } from '../../../src/surfaces/report/data.ts';
 import { reportPage } from '../../../src/surfaces/report/page.ts';
 import { attempt, mixed, task, view } from '../cli/fake.ts';

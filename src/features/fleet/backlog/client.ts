@@ -8,9 +8,9 @@ import type { Receipt } from '../../flow/flow.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { acceptSendOptions } from '../../flow/send-options.ts';
 import type { ConnectClusterOptions } from '../cluster/client.ts';
-import { readRecord } from '../cluster/home.ts';
-import { exchangeInHome, FleetConnection } from '../connection.ts';
-import type { SendRequest } from '../wire.ts';
+import { readRecord } from '../cluster/node-record.ts';
+import { exchangeInHome, FleetConnection } from '../client/connection.ts';
+import type { SendRequest } from '../client/wire.ts';
 import type { QueuedMessage } from './table.ts';
 
 /** What `send` of a client resolves with. */

@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/index.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import { isTransientPartitionError } from '../partition/requests.ts';
-import { encodeError } from '../wire.ts';
+import { encodeError } from '../client/wire.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from './table.ts';
 
 const POLL_MS = 2_000;

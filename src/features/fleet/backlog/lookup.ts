@@ -7,7 +7,7 @@ import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
 import { messageMethods } from '../../flow/message-methods.ts';
 import { resultWithin } from '../../flow/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
-import { encodeError } from '../wire.ts';
+import { encodeError } from '../client/wire.ts';
 import { type Intake, setAsideError } from './intake.ts';
 import type { BacklogRow } from './table.ts';
 

@@ -7,7 +7,7 @@ import { ClosedError, errorMessage, PayloadTooLargeError, SkeinError } from '../
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import type { Queryable } from '../../../runtime/postgres/index.ts';
 import { backoffMs } from '../../../core/structures/retry.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import { isLive, readRoster, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, FleetSettings, NodeInfo } from './types.ts';
 

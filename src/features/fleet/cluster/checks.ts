@@ -9,7 +9,7 @@ import { partitionCount } from '../names.ts';
 import { clockProblem, conflictWith } from './admission.ts';
 import { describeHostRefusals } from './asker.ts';
 import { connectCluster, type ConnectClusterOptions, openDatabase } from './client.ts';
-import { readRecord } from './home.ts';
+import { readRecord } from './node-record.ts';
 import { isLive, readRoster, type Roster } from './roster.ts';
 import { checkCertificate, checkKey } from './security/checks.ts';
 import { withNatsSecurity } from './security/transport.ts';

@@ -4,9 +4,9 @@
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { Database, DatabaseOptions, FleetStores } from '../../../runtime/postgres/index.ts';
-import { askSocket } from '../socket-request.ts';
+import { askSocket } from '../client/socket-request.ts';
 import { Asker, type EnvelopeTransport } from './asker.ts';
-import { readRecord, recordPath } from './home.ts';
+import { readRecord, recordPath } from './node-record.ts';
 import { Messenger } from './messenger.ts';
 import type { RegionUrls } from './options.ts';
 import { RegionStores } from './regions/stores.ts';

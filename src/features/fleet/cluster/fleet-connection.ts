@@ -7,10 +7,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { queueInCluster } from '../backlog/postgres.ts';
 import type { QueuedMessage } from '../backlog/table.ts';
-import { FleetConnection } from '../connection.ts';
-import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../wire.ts';
+import { FleetConnection } from '../client/connection.ts';
+import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from '../client/wire.ts';
 import { connectCluster, type ConnectClusterOptions } from './client.ts';
-import { readRecord } from './home.ts';
+import { readRecord } from './node-record.ts';
 import type { ClusterLink } from './types.ts';
 
 const [ANSWER_MS_MIN, ANSWER_MS_MAX] = [4000, 10_000]; // a request times out after one lease period, clamped to this range

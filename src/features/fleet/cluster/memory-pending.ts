@@ -6,10 +6,10 @@ import { randomUUID } from 'node:crypto';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { type Cipher, openValue, sealValue } from '../../memory/shared/cipher.ts';
-import type { PendingLearnRequest } from '../../memory/unlearned.ts';
-import { PendingLearns } from '../fleet-memory-pending.ts';
-import type { PendingLearn } from '../recall.ts';
-import type { RequestStore, StoredRequest } from '../uncommitted-learns.ts';
+import type { PendingLearnRequest } from '../../memory/pending-learns.ts';
+import { PendingLearns } from '../memory/fleet-memory-pending.ts';
+import type { PendingLearn } from '../memory/context-methods.ts';
+import type { RequestStore, StoredRequest } from '../memory/uncommitted-learns.ts';
 
 const PUT = `INSERT INTO skein.memory_pending VALUES ($1, $2, $3, $4, $5)
   ON CONFLICT (fleet, key) DO UPDATE SET partition = excluded.partition, version = excluded.version`;

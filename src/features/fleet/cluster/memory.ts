@@ -7,11 +7,11 @@ import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
 import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
-import { FleetMemory, WITHOUT_MODELS } from '../fleet-memory.ts';
+import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { agentAddress } from '../names.ts';
-import type { RecallStore } from '../recall.ts';
+import type { RecallStore } from '../memory/context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
-import { type PartitionMemory, SweptRequests } from '../uncommitted-learns.ts';
+import { type PartitionMemory, SweptRequests } from '../memory/uncommitted-learns.ts';
 import type { UserMemory } from '../users/node-data.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';

@@ -12,7 +12,7 @@ import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem } from './admission.ts';
 import { Asker, type EnvelopeTransport, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
 import { Heartbeat } from './heartbeat.ts';
-import { PartitionHolder } from './holder.ts';
+import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
 import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';

@@ -4,8 +4,8 @@
  */
 import type { Alert } from '../../../core/governance/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { Readiness } from '../health.ts';
-import { describeActiveHalts, storeFailures } from '../monitoring.ts';
+import type { Readiness } from '../monitoring/health.ts';
+import { describeActiveHalts, storeFailures } from '../monitoring/metrics.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { Node } from './node.ts';
 

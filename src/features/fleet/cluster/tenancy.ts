@@ -7,7 +7,7 @@ import { errorMessage } from '../../../core/kernel/index.ts';
 import type { HostCommands } from '../../../platform/host-commands.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage, postgresBackend } from '../../../runtime/postgres/index.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import type { PreviousOwnerState, Leases } from './roster.ts';
 import type { HeldHost, HostLease, LeasedHost } from './types.ts';
 

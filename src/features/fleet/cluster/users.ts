@@ -13,7 +13,7 @@ import type { Partitions } from '../partition/start.ts';
 import type { FleetDefinition } from '../types.ts';
 import { completeErasures } from '../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../users/jobs.ts';
-import { recordPath } from './home.ts';
+import { recordPath } from './node-record.ts';
 
 const NODE_TIMEOUT_MS = 120_000;
 

@@ -9,7 +9,7 @@ import { type FlowHalt, readFlowHalt } from '../../flow/halt-state.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { type ClusterStatus, readClusterStatus } from '../cluster/control/status.ts';
 import { partitionDirectory } from '../names.ts';
-import { askSocket } from '../socket-request.ts';
+import { askSocket } from '../client/socket-request.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
 

@@ -7,7 +7,7 @@ import type { Acting } from '../../flow/actions.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { Driver } from './driver.ts';
 import { AGENT_LABEL } from './member-info.ts';
-import { ActionRunner } from './runner.ts';
+import { ActionRunner } from './action-runner.ts';
 import type { Sector } from './sector.ts';
 
 const SPIN_LIMIT_MS = 5_000;

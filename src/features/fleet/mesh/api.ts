@@ -8,7 +8,7 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import type { GatherMethod } from './gather-method.ts';
 import { aContractType, anyLabels } from './member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember } from './types.ts';

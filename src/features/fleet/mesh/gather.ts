@@ -10,7 +10,7 @@ import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import type { ClusterNode } from '../cluster/types.ts';
-import { decodeError, type FleetAnswer } from '../wire.ts';
+import { decodeError, type FleetAnswer } from '../client/wire.ts';
 import type { Answerers } from './answerers.ts';
 import type { AgentCalls, DurableGather } from './gather-agents.ts';
 import { Cleanups, remoteTargets } from './gather-client.ts';

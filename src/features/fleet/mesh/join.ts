@@ -2,7 +2,7 @@
 import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/agent.ts';
-import { findFleet } from '../connection.ts';
+import { findFleet } from '../client/connection.ts';
 import { aFleetName, stateDirectory } from '../names.ts';
 import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';
 import { anyLabels, someMemberNames } from './member-lines.ts';

@@ -7,7 +7,7 @@ import { CancelledError, errorMessage } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { AnswerContext, JoinMeshOptions } from './join-types.ts';
 import type { AskLine, ClientLine } from './member-lines.ts';
-import { freezePayload, acceptRemotePayload } from './runner.ts';
+import { freezePayload, acceptRemotePayload } from './action-runner.ts';
 import { acceptSpend } from '../../flow/usage.ts';
 import type { SpendReports } from './spend-reports.ts';
 

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
-import { guarded } from '../../flow/describe.ts';
+import { guarded } from '../../flow/description.ts';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
 import { systemClock } from './alarm.ts';
 import { Driver } from './driver.ts';
@@ -16,7 +16,7 @@ import { JoinedAnswers } from './joined-answers.ts';
 import { readLines, writeLine } from './lines.ts';
 import { offerLabels } from './member-info.ts';
 import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
-import { ActionRunner } from './runner.ts';
+import { ActionRunner } from './action-runner.ts';
 import { SpendReports } from './spend-reports.ts';
 
 const RETRY_MS = 200;

@@ -9,7 +9,7 @@ import { wallSkew } from './alarm.ts';
 import { Driver } from './driver.ts';
 import { offerLabels } from './member-info.ts';
 import { type JoinLine, type NodeLine, type ReportLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
-import { truncateReason } from './runner.ts';
+import { truncateReason } from './action-runner.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 

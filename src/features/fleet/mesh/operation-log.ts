@@ -14,7 +14,7 @@ import { OPERATION_REALM } from '../names.ts';
 import type { FleetDefinition } from '../types.ts';
 import { ledgerEntry, OPERATION_PARTS } from './ledger-entry.ts';
 import type { MeshLink } from './link.ts';
-import { OPERATION_ACTOR, OperationActor, PART_TABLE, SECTOR_KEY, StorePart } from './operation-room.ts';
+import { OPERATION_ACTOR, OperationActor, PART_TABLE, SECTOR_KEY, StorePart } from './operation-actor.ts';
 
 const SECTOR_DESCRIPTION = "the mesh's quarantines";
 

@@ -4,8 +4,8 @@
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
-import type { Call, Scope } from '../../mesh/sentences/calls.ts';
-import { parseSentence, type Reading } from '../../mesh/sentences/grammar.ts';
+import type { Call, Scope } from '../../mesh/natural-language/calls.ts';
+import { parseSentence, type Reading } from '../../mesh/natural-language/grammar.ts';
 import { selectorNames } from './cascade.ts';
 import type { FleetMesh, MeshMember } from './types.ts';
 

@@ -20,7 +20,7 @@ import { writeLine } from './lines.ts';
 import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './socket.ts';
 import type { FleetMesh } from './types.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import { operationCaller } from '../names.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';

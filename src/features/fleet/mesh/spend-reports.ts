@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ActionHandlers } from '../../flow/actions.ts';
 import type { Spend } from '../../flow/core/index.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 
 const AMOUNT_MAX = 1e15;
 

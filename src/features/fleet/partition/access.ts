@@ -6,7 +6,7 @@ import { isId, SkeinError } from '../../../core/kernel/index.ts';
 import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
 import { deriveMessageId } from '../../flow/send-options.ts';
-import { remoteAccess } from '../remote-access.ts';
+import { remoteAccess } from '../client/remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
 

@@ -10,9 +10,9 @@ import type { Receipt } from '../../flow/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import type { ClusterLink } from '../cluster/types.ts';
 import { shardName } from '../names.ts';
-import type { Caller } from '../recall.ts';
-import type { RemoteCalls } from '../remote-calls.ts';
-import type { FleetAnswer, FleetRequest } from '../wire.ts';
+import type { Caller } from '../memory/context-methods.ts';
+import type { RemoteCalls } from '../calls/remote-calls.ts';
+import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
 
 // How long to wait for a fleet that offers the contract, since fleets that are deployed together start in any order.
 const FIND_MS = 20_000;

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { partitionHost } from '../names.ts';
-import { decodeError } from '../wire.ts';
+import { decodeError } from '../client/wire.ts';
 import type { PartitionAnswer, PartitionRequest } from './requests.ts';
 
 const RETRY_MS = 50;

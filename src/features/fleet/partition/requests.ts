@@ -10,7 +10,7 @@ import type { AccessRequest } from '../../flow/message-access.ts';
 import type { FlagChange } from '../core/index.ts';
 import type { JobRequest } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
-import type { WireError } from '../wire.ts';
+import type { WireError } from '../client/wire.ts';
 import type { Charge } from '../../flow/core/budgets.ts';
 
 /** The size limit for the list in a request or an answer. A single larger element is sent alone. */

@@ -1,6 +1,6 @@
 /** Long-polls one partition of a clustered fleet for the results of its inputs, batching many ids into each request. */
 import type { PartitionLink } from './link.ts';
-import { decodeError } from '../wire.ts';
+import { decodeError } from '../client/wire.ts';
 import type { Outcome } from './requests.ts';
 
 const IDS_MAX = 256;

@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { FlowClient } from '../../flow/client.ts';
-import { decodeError, encodeError } from '../wire.ts';
+import { decodeError, encodeError } from '../client/wire.ts';
 import { takeBatch, isTransientPartitionError, type Outcome } from './requests.ts';
 
 const POLL_MS = 1_000;

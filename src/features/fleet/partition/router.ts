@@ -36,7 +36,7 @@ import { newId, resultWithin } from '../../flow/real-time.ts';
 import { aMessageId, deriveMessageId } from '../../flow/send-options.ts';
 import { openSigner } from '../../flow/signer.ts';
 import { encodeValue } from '../../flow/values.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { clusterAccess } from './access.ts';
 import type { PartitionLink } from './link.ts';

@@ -8,7 +8,7 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { type FlowAgent, type Layout, readOrderingKey, owningPartition, placementAgent, receivedTypes, hashToPartition } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { idempotencyKeyForName } from '../../flow/client.ts';
-import { decodeError } from '../wire.ts';
+import { decodeError } from '../client/wire.ts';
 import type { PartitionLink } from './link.ts';
 import { takeBatch, type Outcome, type SentInput } from './requests.ts';
 

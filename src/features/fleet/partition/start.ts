@@ -15,12 +15,12 @@ import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
 import { partitionCount, partitionHost } from '../names.ts';
-import type { RecallStore } from '../recall.ts';
-import { runTimetable } from '../schedule-timer.ts';
+import type { RecallStore } from '../memory/context-methods.ts';
+import { runTimetable } from '../schedules/schedule-timer.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardProbe } from '../types.ts';
-import type { PartitionMemory } from '../uncommitted-learns.ts';
-import type { FlowInternals } from '../../flow/describe.ts';
+import type { PartitionMemory } from '../memory/uncommitted-learns.ts';
+import type { FlowInternals } from '../../flow/description.ts';
 import { runJob } from '../users/jobs.ts';
 import type { Holders } from '../users/types.ts';
 import { FleetCalls } from './fleet-calls.ts';

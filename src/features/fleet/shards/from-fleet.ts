@@ -3,8 +3,8 @@ import { CancelledError, checkArgument, is } from '../../../core/kernel/index.ts
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { offer, type Offer } from '../../shards/index.ts';
-import type { FleetClient } from '../client.ts';
-import { userOfCaller } from '../fleet-shard.ts';
+import type { FleetClient } from '../client/connect.ts';
+import { userOfCaller } from '../embedded/fleet-shard.ts';
 
 const METHODS = ['send', 'result', 'cancel'] as const;
 const aClient = is.rule('a client from connectFleet()', (one) =>

@@ -3,7 +3,7 @@
  * by the number of shared words instead of using the real index.
  */
 import type { memory } from '../../../core/contracts/index.ts';
-import type { Caller, RecallStore } from '../recall.ts';
+import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import { isUserScope, userScope } from '../../memory/core/access.ts';
 
 const LIMIT = 10;

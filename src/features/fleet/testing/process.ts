@@ -8,7 +8,7 @@ import { type Contract, makeEnvelope, type Refusal, type EnvelopeFields } from '
 import type { Blobs } from '../../../runtime/embedded/index.ts';
 import { type Oscillator, SimBus, SimClock, type SimStore } from '../../../runtime/simulation/index.ts';
 import type { ApprovalSetup } from '../../flow/approval-setup.ts';
-import type { FlowDescription, FlowEngine } from '../../flow/describe.ts';
+import type { FlowDescription, FlowEngine } from '../../flow/description.ts';
 import type { FlowPort } from '../../flow/port.ts';
 import { HandlerActivities } from './activities.ts';
 import type { Scheduler } from './scheduler.ts';

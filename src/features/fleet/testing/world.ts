@@ -17,9 +17,9 @@ import { type ApprovalRequest, pendingApprovals } from '../../flow/approval-stor
 import { APPROVAL_TABLE, type ApprovalDecision, type ApprovalRecord } from '../../flow/core/approvals.ts';
 import { NonRetryableError } from '../../flow/index.ts';
 import { FLOW_REALM } from '../../flow/inspect.ts';
-import { describeFlow } from '../../flow/describe.ts';
+import { describeFlow } from '../../flow/description.ts';
 import type { HostInternals } from '../../flow/open.ts';
-import { ClockReport, type Timetable } from '../schedules.ts';
+import { ClockReport, type Timetable } from '../schedules/schedules.ts';
 import { localProbe } from '../compose.ts';
 import type { FleetDefinition } from '../types.ts';
 import { SimulatedMemories } from './memories.ts';

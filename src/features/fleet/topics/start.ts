@@ -5,9 +5,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidOptionError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { NatsClient } from '../../../runtime/nats/index.ts';
-import { unlessAborted } from '../abort.ts';
+import { unlessAborted } from '../client/abort.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
-import { describeActiveHalts } from '../monitoring.ts';
+import { describeActiveHalts } from '../monitoring/metrics.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { RunningFleet } from '../types.ts';
 import { loadKafka } from './kafka.ts';

@@ -9,7 +9,7 @@ import { acceptPayload } from '../../flow/payloads.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
 import { InvalidRecord } from '../compose.ts';
-import { connectInHome } from '../connection.ts';
+import { connectInHome } from '../client/connection.ts';
 import { CURSOR_ACTOR } from '../core/index.ts';
 import { consume, type OutputLog } from '../subscriptions.ts';
 import { userFields } from '../users/methods.ts';

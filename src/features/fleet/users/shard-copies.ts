@@ -9,7 +9,7 @@ import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
-import { type FleetShard, usersOfCallers } from '../fleet-shard.ts';
+import { type FleetShard, usersOfCallers } from '../embedded/fleet-shard.ts';
 import { shardName } from '../names.ts';
 import { scanRecords } from './user-data.ts';
 import { EmptyStoreError, withSnapshot } from '../../../runtime/embedded/store/reading.ts';

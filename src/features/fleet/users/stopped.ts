@@ -11,7 +11,7 @@ import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/sto
 import { type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import { stateKey } from '../../flow/core/state.ts';
 import { fileBacklog } from '../backlog/file.ts';
-import { FleetMemory, WITHOUT_MODELS } from '../fleet-memory.ts';
+import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { partitionDirectory } from '../names.ts';
 import { repeatErasures } from './erase.ts';
 import { type ServedUsers, userMethods } from './methods.ts';

@@ -7,7 +7,7 @@ import { canonicalJson, type Json, type Millis, sha256Hex } from '../../../core/
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Refusal } from '../../../core/protocol/index.ts';
 import type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 
 export type { ApprovalDecision, ApprovalState } from './approval-decision.ts';
 

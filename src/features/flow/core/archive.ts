@@ -5,7 +5,7 @@
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { ColdEffects, StoredRecord } from '../../../core/ports/index.ts';
 import type { View } from './items.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import type { Ending } from './steps.ts';
 import { deleteView, type ExpiredView } from './views.ts';
 

@@ -40,9 +40,9 @@ export type { BreakerStatus } from './breaker.ts';
 export { itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies, type Tally } from './canary.ts';
-export { type Advance, AdvanceIntent } from './editions.ts';
+export { type Advance, AdvanceIntent } from './canary-releases.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
-export { type FlowQuestion, FlowActor } from './flow-room.ts';
+export { type FlowQuestion, FlowActor } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 export {
   MESH_AGENT,
@@ -65,7 +65,7 @@ export {
   ADDRESSED_PREFIX,
 } from './plan.ts';
 export { destinationPartition, readLabel, type Layout, readOrderingKey, OUTPUT_PARTITION, owningPartition, placementAgent, hashToPartition } from './layout.ts';
-export type { SharedLimits } from './line.ts';
+export type { SharedLimits } from './agent-queue.ts';
 export type { PartitionOptions } from './partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './rate.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
@@ -89,7 +89,7 @@ export {
   type RunOutcome,
   type Completed,
   type Suspended,
-} from './speech.ts';
+} from './run-payload.ts';
 export { isKeyedByUser } from './erasure.ts';
 export type { ErasureRequest } from './erasure-request.ts';
 export { hashStateOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';

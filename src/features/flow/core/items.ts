@@ -11,7 +11,7 @@ import { referencedBlob, type Contract, type Refusal } from '../../../core/proto
 import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
 import { readOrderingKey } from './layout.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 
 export const ITEM_TABLE = 'item';

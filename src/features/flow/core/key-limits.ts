@@ -14,7 +14,7 @@ import type { Lifecycle } from './lifecycle.ts';
 import { hashToPartition } from './layout.ts';
 import type { KeyLimit } from './plan.ts';
 import { burstSize } from './rate.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import type { PermitTransfer } from './streams.ts';
 
 /** Has a `Permit` under the key of each item that has requested one. */

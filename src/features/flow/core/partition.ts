@@ -7,9 +7,9 @@ import type { Effects } from '../../../core/ports/index.ts';
 import type { SharedBudgets } from './budgets.ts';
 import { decodeMessageRecord, encodeMessageRecord } from './items.ts';
 import { type Layout, OUTPUT_PARTITION } from './layout.ts';
-import type { SharedLimits } from './line.ts';
+import type { SharedLimits } from './agent-queue.ts';
 import { Spans } from './spans.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import { type MessageTransfer, Streams } from './streams.ts';
 
 const BACKLOG_MAX = 4_096; // unacknowledged transfers, which are held in memory

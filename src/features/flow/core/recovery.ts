@@ -13,7 +13,7 @@ import { deleteLog, type Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { BROKER_AGENT } from './plan.ts';
 import { itemMessageId, pickProgress, type Retained, RetainedItems } from './retained.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import type { Ending, StoredError } from './steps.ts';
 import { linkToUser } from './user-index.ts';
 import { discardStream } from './views.ts';

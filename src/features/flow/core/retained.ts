@@ -6,7 +6,7 @@
 import type { Id, Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { ItemRecord } from './items.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import type { Ending } from './steps.ts';
 
 /** Has a `Retained` record under the key of each such item. */

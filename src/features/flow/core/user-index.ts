@@ -14,7 +14,7 @@
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 
 export const USER_TABLE = 'user';
 

@@ -24,12 +24,12 @@ import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { KeyLimits, hashLimitKey } from './key-limits.ts';
 import { destinationPartition, readOrderingKey, placementAgent } from './layout.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
-import { AgentQueue } from './line.ts';
+import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, offerersByType, receivedTypes } from './plan.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
-import type { FlowMessage } from './speech.ts';
+import type { FlowMessage } from './run-payload.ts';
 import { Counters } from './status.ts';
 import {
   type Ending,

@@ -11,9 +11,9 @@ import { hex, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { MemoryConfig } from './config.ts';
-import type { DerivationRules } from './engram.ts';
-import { type MemoryPart, coordinationActivity, type Turn } from './part.ts';
-import type { ScopeRegistry } from './scopes.ts';
+import type { DerivationRules } from './entry-derivation.ts';
+import { type MemoryPart, coordinationActivity, type Turn } from './actor-part.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
 
 /** The size of the cache of signature checks. */
 const CHECKED_MAX = 10_000;

@@ -7,11 +7,11 @@ import { concat, equalBytes, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import { type MerkleHash, merkleLeaf, MerkleRange } from '../../../core/structures/index.ts';
 import { makeDot, type KeptRecord, type LocalDot } from './live-record.ts';
-import { ByteReader, ByteWriter } from './lanes.ts';
+import { ByteReader, ByteWriter } from './byte-codec.ts';
 import { AUTHOR_BYTES } from './operation.ts';
 import { frontier } from './reconcile.ts';
 import type { Scope } from './scope.ts';
-import { compareLogs, liveItems } from './view.ts';
+import { compareLogs, liveItems } from './record-view.ts';
 
 const DOMAIN = utf8('skein memory checkpoint 1');
 

@@ -12,7 +12,7 @@
  */
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, hex, utf8 } from '../../../core/kernel/index.ts';
-import type { LiveAnswer, ConflictChoice } from './engram.ts';
+import type { LiveAnswer, ConflictChoice } from './entry-derivation.ts';
 import type { Scope } from './scope.ts';
 
 /** How a kind of conflict is resolved. `escalate` asks a person, and shows all sides until they answer. */

@@ -8,11 +8,11 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { mayWrite, resolveScopeName } from './access.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
-import { contentKey, tagsKey } from './engram.ts';
-import type { EntryRequests } from './engrams.ts';
-import { CONSOLIDATED } from './erased-copies.ts';
-import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
-import type { ScopeRegistry } from './scopes.ts';
+import { contentKey, tagsKey } from './entry-derivation.ts';
+import type { EntryRequests } from './entry-requests.ts';
+import { CONSOLIDATED } from './copy-index.ts';
+import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
 
 const TURN_BUDGET = 20; // cost budget of one turn, in memories read: about half a millisecond
 const SOURCES_PER_STEP = 8; // checking the authority of this many sources costs one step

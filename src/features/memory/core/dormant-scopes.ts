@@ -6,7 +6,7 @@ import { equalJson, type Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type RecordSource, type StoredRecord } from '../../../core/ports/index.ts';
 import { compareStamps, type HybridStamp } from '../../../core/structures/index.ts';
 import { DEFAULT_SCOPE_SETTINGS, isUserScope } from './access.ts';
-import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './cold-summary.ts';
+import { RECORD_VERSION, type ScopeSummary, SUMMARY_TABLE } from './scope-summary.ts';
 
 export interface StoredScopes {
   /** Names of the user scopes that have the default settings and need no work at startup. */

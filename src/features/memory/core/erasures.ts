@@ -8,13 +8,13 @@ import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { hostMayWrite, mayRead, mayDelete, type Requester, parseRequester } from './access.ts';
-import { contentKey } from './engram.ts';
-import type { EntryScope, EntryChanges } from './engram-scope.ts';
-import { CopyIndex, isConsolidated, mergedSideIds } from './erased-copies.ts';
-import { eraseWithCopies, hasUnerasedText, tombstoneKind } from './erased-records.ts';
-import type { Turn } from './part.ts';
-import type { PolicyCheck } from './rights.ts';
-import type { ScopeRegistry } from './scopes.ts';
+import { contentKey } from './entry-derivation.ts';
+import type { EntryScope, EntryChanges } from './entry-scope.ts';
+import { CopyIndex, isConsolidated, mergedSideIds } from './copy-index.ts';
+import { eraseWithCopies, hasUnerasedText, tombstoneKind } from './tombstones.ts';
+import type { Turn } from './actor-part.ts';
+import type { PolicyCheck } from './policy-check.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
 import type { WriteResult } from './writer.ts';
 
 /** Pending erasure tasks, keyed by memory id and task kind. */

@@ -20,9 +20,9 @@ import { DEFAULT_SCOPE_SETTINGS, type FormerMember, type ScopeSettings, parseReq
 import type { MemoryConfig } from './config.ts';
 import type { KeyBoxes } from './group-keys.ts';
 import type { Log } from './log.ts';
-import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
-import { GROUP_KEY, type ScopeRegistry } from './scopes.ts';
-import type { PeerSync } from './syncs.ts';
+import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
+import { GROUP_KEY, type ScopeRegistry } from './scope-registry.ts';
+import type { PeerSync } from './peer-sync.ts';
 
 const MEMBER = 'federation:member';
 const RULES = 'federation:rules';

@@ -12,8 +12,8 @@
  */
 import { equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
-import { branchIds, claimedFork } from './fork.ts';
-import { ByteWriter } from './lanes.ts';
+import { branchIds, claimedFork } from './fork-proof.ts';
+import { ByteWriter } from './byte-codec.ts';
 import { initialChain, headStatement, type Log, type Segment, extendChain } from './log.ts';
 import { KINDS, type LogName, OperationReader, writeHeader } from './operation.ts';
 import type { Scope } from './scope.ts';

@@ -10,7 +10,7 @@
  */
 import { base64, canonicalJson, fromBase64, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
-import { ByteReader, withWriter } from './lanes.ts';
+import { ByteReader, withWriter } from './byte-codec.ts';
 
 export const ENCRYPTION_OVERHEAD_BYTES = 24; // an upper bound on the overhead per payload: a 16-byte tag and the key number
 const TAG_BYTES = 16;

@@ -3,10 +3,10 @@ import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../te
 import { concat, equalBytes, seededRandom, utf8 } from '../../../core/kernel/index.ts';
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
 import { makeDot } from './live-record.ts';
-import { ByteWriter } from './lanes.ts';
+import { ByteWriter } from './byte-codec.ts';
 import { answerRequest, headCells, applyDelta, wholeDelta } from './reconcile.ts';
 import type { Scope } from './scope.ts';
-import { SyncSession } from './session.ts';
+import { SyncSession } from './sync-session.ts';
 
 const NOW = 1_800_000_000_000;
 const crypto = cheapCrypto();

@@ -3,9 +3,9 @@
  * file is kept in the `imported` field.
  */
 import { memory } from '../../../core/contracts/index.ts';
-import { toWriteAnswer, type EntryRequests } from './engrams.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart } from './part.ts';
-import type { ScopeRegistry } from './scopes.ts';
+import { toWriteAnswer, type EntryRequests } from './entry-requests.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart } from './actor-part.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
 import type { Change } from './writer.ts';
 
 export class Imports implements MemoryPart {

@@ -2,7 +2,7 @@
  * The entry point of the memory feature's deterministic core: the `memory` actor, which keeps agents' memories in signed logs
  * that converge on every replica.
  */
-export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryActor } from './room.ts';
+export { type MemoryOptions, type MemoryQuestion, type MemoryReply, MemoryActor } from './memory-actor.ts';
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
@@ -20,13 +20,13 @@ export {
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { type Dot, type HeldOperations, type OpenedScope, openScope, Scope, type ScopeOptions, type TakeResult } from './scope.ts';
 export { type Change, type OpenedWriter, openWriter, ScopeWriter, type WriteResult } from './writer.ts';
-export { type FieldKind, type FieldTerms, type ScopeTerms } from './terms.ts';
-export { type CustomFold, type FieldView, type LiveItem, type RecordView, SIBLINGS_MAX } from './view.ts';
+export { type FieldKind, type FieldTerms, type ScopeTerms } from './scope-terms.ts';
+export { type CustomFold, type FieldView, type LiveItem, type RecordView, SIBLINGS_MAX } from './record-view.ts';
 export type { LocalDot } from './live-record.ts';
 export type { LogName } from './operation.ts';
-export type { Value } from './value.ts';
-export { type SessionOutput, type SyncResult, SyncSession } from './session.ts';
-export { type LoadedLogs, type PutLog, ScopeLogs } from './durable.ts';
+export type { Value } from './value-codec.ts';
+export { type SessionOutput, type SyncResult, SyncSession } from './sync-session.ts';
+export { type LoadedLogs, type PutLog, ScopeLogs } from './log-storage.ts';
 export {
   type SyncReply,
   answerRequest,
@@ -49,11 +49,11 @@ export {
   stateBytes,
 } from './checkpoint.ts';
 export { ERASURE_TABLE, type ErasureReport, type KeptMemory } from './erasures.ts';
-export { YJS } from './engram.ts';
-export { CONFLICT_ACTIVITY, isMergedFact } from './disputes.ts';
+export { YJS } from './entry-derivation.ts';
+export { CONFLICT_ACTIVITY, isMergedFact } from './conflict-resolution.ts';
 export { type ConflictRules, rulesProblem } from './conflicts.ts';
 export { DISCOVER_ACTIVITY } from './federations.ts';
-export { COORDINATION_ACTIVITY, type CoordinationRequest } from './part.ts';
+export { COORDINATION_ACTIVITY, type CoordinationRequest } from './actor-part.ts';
 export type { ProposalStatus } from './consensus/agreements.ts';
 export { type Group, makeGroup, memberIndex, questionKey, REPLACES } from './consensus/group.ts';
 export { byzantineQuorum } from './consensus/pbft.ts';
@@ -62,9 +62,9 @@ export type { FederationView } from './federations.ts';
 export { GroupKeys, KeyBoxes } from './group-keys.ts';
 export type { Transfer } from './snapshot-transfers.ts';
 export type { ReplicaProblem } from './replicas.ts';
-export { scopeRecordFilter } from './scopes.ts';
-export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './health.ts';
-export { RECORD_VERSION, SUMMARY_TABLE } from './cold-summary.ts';
-export { LoadIntent } from './lazy-load.ts';
+export { scopeRecordFilter } from './scope-registry.ts';
+export { type PeerState, type SyncHealth, syncHealth, type SyncMetrics, syncMetrics } from './sync-health.ts';
+export { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
+export { LoadIntent } from './load-requests.ts';
 export { BadRow, type Outgoing, RelayIndex } from './relay-index.ts';
 export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.ts';

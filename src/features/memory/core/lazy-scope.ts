@@ -6,9 +6,9 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import { eachRecord, type KeyedValue, type RecordSource } from '../../../core/ports/index.ts';
 import { byKey } from './cold-source.ts';
-import { type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './cold-summary.ts';
-import type { PutLog } from './durable.ts';
-import type { EntryScope, EntryChanges } from './engram-scope.ts';
+import { type ScopeSummary, SUMMARY_TABLE, summaryWithLogs } from './scope-summary.ts';
+import type { PutLog } from './log-storage.ts';
+import type { EntryScope, EntryChanges } from './entry-scope.ts';
 
 export class LazyScope {
   summary: ScopeSummary;

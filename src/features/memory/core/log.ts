@@ -15,7 +15,7 @@ import { assert, concat, equalBytes, hex, utf8 } from '../../../core/kernel/inde
 import type { Crypto, KeyPair } from '../../../core/protocol/index.ts';
 import type { FoldedLog, KeptRecord } from './live-record.ts';
 import type { GroupKeys } from './group-keys.ts';
-import { ByteReader, type ByteWriter } from './lanes.ts';
+import { ByteReader, type ByteWriter } from './byte-codec.ts';
 import { AUTHOR_BYTES, EPOCH_MAX, KINDS, type LogName, OperationReader, SEQUENCE_MAX } from './operation.ts';
 
 export const SIGNATURE_BYTES = 64;

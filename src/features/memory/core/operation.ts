@@ -16,8 +16,8 @@
  * An item is one change, identified by its position in the operation, and a mask is a bit set of items. An operation lists
  * everything that it supersedes explicitly.
  */
-import { ByteReader, type ByteWriter } from './lanes.ts';
-import { skipValue, VALUE_BYTES_MAX } from './value.ts';
+import { ByteReader, type ByteWriter } from './byte-codec.ts';
+import { skipValue, VALUE_BYTES_MAX } from './value-codec.ts';
 
 export const AUTHOR_BYTES = 32; // an Ed25519 public key, so authorship can be verified without a lookup
 export const CHANGES_MAX = 32; // a mask has 32 bits

@@ -7,12 +7,12 @@ import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import { mayRead, type Requester, resolveScopeName } from './access.ts';
-import { buildContext } from './context.ts';
-import type { EntryRequests } from './engrams.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import { buildContext } from './prompt-context.ts';
+import type { EntryRequests } from './entry-requests.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
 import type { Replicas } from './replicas.ts';
-import type { ScopeRegistry } from './scopes.ts';
-import type { TrustEvidence } from './trust-book.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
+import type { TrustEvidence } from './trust-evidence.ts';
 
 const PENDING_MAX = 1024; // concurrent searches; the index answers in milliseconds
 const TIMEOUT_MS: Millis = 30_000;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { equalBytes } from '../../../core/kernel/index.ts';
-import { ByteReader } from './lanes.ts';
+import { ByteReader } from './byte-codec.ts';
 import { FRAGMENT_BYTES, splitIntoFragments, Reassembly } from './reconcile-fragments.ts';
 
 const request = (length, salt = 0) => Uint8Array.from({ length }, (_, i) => (i + salt) % 251);

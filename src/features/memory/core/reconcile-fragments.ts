@@ -5,7 +5,7 @@
  *
  *   fragment   request id · request length · fragment index · bytes
  */
-import { type ByteReader, ByteWriter } from './lanes.ts';
+import { type ByteReader, ByteWriter } from './byte-codec.ts';
 
 /** A request of up to this size needs no fragments. */
 export const FRAGMENT_BYTES = 180_000;

@@ -1,6 +1,6 @@
 /**
  * Builds and parses the binary payloads with which two replicas of a memory scope find and exchange missing operations.
- * `session.ts` decides when to send them.
+ * `sync-session.ts` decides when to send them.
  *
  * A frontier lists the signed length of every log. With many logs, replicas instead compare a sketch of the logs' heads: a
  * rateless invertible Bloom lookup table (RIBLT), whose cells decode to the differences. `wants` is a request, and `delta` its
@@ -22,10 +22,10 @@
  *   position  sequence * 2, or sequence * 2 + 1 and the log id if the log differs from the previous position's
  */
 import { RIBLT_CELL_BYTES } from '../../../core/structures/index.ts';
-import { ByteReader, ByteWriter, withWriter } from './lanes.ts';
+import { ByteReader, ByteWriter, withWriter } from './byte-codec.ts';
 import { type Log, type LogRefusal, readSegment, type Segment, writeSegment } from './log.ts';
 import { DOTS_PER_LOG, makeDot } from './live-record.ts';
-import { FORK_BYTES_MAX } from './fork.ts';
+import { FORK_BYTES_MAX } from './fork-proof.ts';
 import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';
 

@@ -8,8 +8,8 @@ import { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { type Contract, defineContract, type Envelope, Type } from '../../../core/protocol/index.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
-import type { ScopeRegistry } from './scopes.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
 
 const CLAIM_TABLE = 'claim';
 

@@ -14,18 +14,18 @@ import { base64, fromBase64, hex, type Millis } from '../../../core/kernel/index
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { isInstanceScope, mayHold, mayRead } from './access.ts';
 import type { MemoryConfig } from './config.ts';
-import { Compaction } from './cut.ts';
-import { parseEntryId } from './engram.ts';
+import { Compaction } from './compaction.ts';
+import { parseEntryId } from './entry-derivation.ts';
 import { DOTS_PER_LOG } from './live-record.ts';
 import { isRepaired, repairForks } from './fork-repair.ts';
-import { ByteReader, withWriter } from './lanes.ts';
+import { ByteReader, withWriter } from './byte-codec.ts';
 import type { Log } from './log.ts';
-import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
-import type { ScopeRegistry } from './scopes.ts';
-import type { SyncResult } from './session.ts';
+import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
+import type { SyncResult } from './sync-session.ts';
 import { rankHosts } from './placement.ts';
 import { SNAPSHOT_TABLE, SnapshotTransfers, type Transfer } from './snapshot-transfers.ts';
-import type { PeerSync } from './syncs.ts';
+import type { PeerSync } from './peer-sync.ts';
 
 const COMPACTION_DELAY_MS: Millis = 20;
 const BARRIER_TIMEOUT_MS: Millis = 30_000;

@@ -6,19 +6,19 @@
  * the rest of its log, until its time comes. If an author signed two histories of a log (a fork), the log is frozen where they
  * diverge.
  *
- * This class has no timers, storage or transport. `reconcile.ts` encodes the logs for sending, and `durable.ts` for storage.
+ * This class has no timers, storage or transport. `reconcile.ts` encodes the logs for sending, and `log-storage.ts` for storage.
  */
 import { assert, equalBytes, hex } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { type HybridClock, RibltSketch } from '../../../core/structures/index.ts';
 import { DOTS_PER_LOG, makeDot, type LocalDot } from './live-record.ts';
 import { Fold, mixHash } from './fold.ts';
-import { checkFork, claimedFork, proveFork } from './fork.ts';
+import { checkFork, claimedFork, proveFork } from './fork-proof.ts';
 import { GroupKeys } from './group-keys.ts';
 import { initialChain, Log, type LogRefusal, type Segment, segmentOffsets, logTag, type Usage, addUsage } from './log.ts';
 import { type LogName, OperationReader } from './operation.ts';
-import { scopeHash, type ScopeTerms, termsProblem } from './terms.ts';
-import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, buildRecordView } from './view.ts';
+import { scopeHash, type ScopeTerms, termsProblem } from './scope-terms.ts';
+import { type CustomFold, EVERY_FIELD, liveItems, type RecordView, buildRecordView } from './record-view.ts';
 
 export const LOGS_MAX = 1_000_000; // enough for 30,000 agents that restart daily for a month
 const DECLINED_MAX = 4096; // rejected logs that are remembered, so that a peer cannot exhaust RAM by inventing authors

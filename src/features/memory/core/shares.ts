@@ -10,12 +10,12 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
-import type { EntryRequests } from './engrams.ts';
+import type { EntryRequests } from './entry-requests.ts';
 import type { Federations } from './federations.ts';
-import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './part.ts';
+import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
 import { redact, sharedForm } from './redact.ts';
-import type { ScopeRegistry } from './scopes.ts';
-import { unknownHostMessage } from './speech.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
+import { unknownHostMessage } from './direct-messages.ts';
 
 export const SHARE_TABLE = 'share';
 /** By memory and share, where a copy was sent. */

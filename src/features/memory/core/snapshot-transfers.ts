@@ -6,9 +6,9 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Json, type Millis } from '../../../core/kernel/index.ts';
 import { mayHold } from './access.ts';
-import type { Data, MessageTurn, Turn } from './part.ts';
+import type { Data, MessageTurn, Turn } from './actor-part.ts';
 import type { Quota, Scope } from './scope.ts';
-import type { ScopeRegistry } from './scopes.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
 import { mergeSnapshot, PART_BYTES, readSnapshot, Snapshot } from './snapshot.ts';
 
 export const SNAPSHOT_TABLE = 'snapshot';

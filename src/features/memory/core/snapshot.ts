@@ -1,15 +1,15 @@
 /**
  * Encodes, decodes and merges snapshots. A snapshot contains the compacted prefixes of all logs of a memory scope. A replica
- * needs one when it lacks operations that a peer has compacted. It merges the snapshot with its own logs (see `cut-merge.ts`)
+ * needs one when it lacks operations that a peer has compacted. It merges the snapshot with its own logs (see `compaction-merge.ts`)
  * into a new scope, which is built and stored beside the old one. The old scope stays in use until the new one replaces it.
  *
- *   snapshot   number of compacted logs · each: byte length and bytes (see `cut.ts`) · number of entries · entries
+ *   snapshot   number of compacted logs · each: byte length and bytes (see `compaction.ts`) · number of entries · entries
  *   entry      8 bytes and a number: a log's id and its length, or a checksum of the compacted logs and `CHECKSUM`
  */
 import { concat, equalBytes, hex, type Millis } from '../../../core/kernel/index.ts';
-import { initFromCompactedLog, type CompactedLog, compactedPrefix, parseCompactedLog, writeCompactedLog } from './cut.ts';
-import { verifyCompactedLog, dropsPayload, mergeCompactedLog } from './cut-merge.ts';
-import { ByteReader, ByteWriter } from './lanes.ts';
+import { initFromCompactedLog, type CompactedLog, compactedPrefix, parseCompactedLog, writeCompactedLog } from './compaction.ts';
+import { verifyCompactedLog, dropsPayload, mergeCompactedLog } from './compaction-merge.ts';
+import { ByteReader, ByteWriter } from './byte-codec.ts';
 import type { Log } from './log.ts';
 import type { LogName } from './operation.ts';
 import type { Scope } from './scope.ts';

@@ -4,8 +4,8 @@ import { cheapCrypto, emptyScope, keysOf, TERMS, writerOf } from '../../../../te
 import { memory } from '../../../core/contracts/index.ts';
 import { base64 } from '../../../core/kernel/index.ts';
 import { makeEnvelope } from '../../../core/protocol/index.ts';
-import { Compaction } from './cut.ts';
-import { ByteWriter } from './lanes.ts';
+import { Compaction } from './compaction.ts';
+import { ByteWriter } from './byte-codec.ts';
 import type { ReplicaProblem } from './replicas.ts';
 
 const scope = 'agent/ann';

@@ -7,7 +7,7 @@ import { assert, equalBytes } from '../../../core/kernel/index.ts';
 import type { KeyPair } from '../../../core/protocol/index.ts';
 import { DOTS_PER_LOG, makeDot, type LocalDot } from './live-record.ts';
 import { ENCRYPTION_OVERHEAD_BYTES } from './group-keys.ts';
-import { ByteReader, ByteWriter } from './lanes.ts';
+import { ByteReader, ByteWriter } from './byte-codec.ts';
 import { type Log, addUsage } from './log.ts';
 import {
   ACTIONS,
@@ -22,8 +22,8 @@ import {
   writeHeader,
 } from './operation.ts';
 import type { Scope } from './scope.ts';
-import type { FieldKind } from './terms.ts';
-import { readValue, skipValue, type Value, valueProblem, writeValue } from './value.ts';
+import type { FieldKind } from './scope-terms.ts';
+import { readValue, skipValue, type Value, valueProblem, writeValue } from './value-codec.ts';
 
 /** The range of random epochs. It lies above the epochs that are Unix times, with a margin on both sides. */
 const RANDOM_EPOCHS = { from: 2 ** 31 + 2 ** 24, count: 2 ** 31 - 2 ** 25 };

@@ -9,7 +9,7 @@ import type { RelayTurn } from '../core/relay.ts';
 import { MemoryRefused } from '../errors.ts';
 import { type Cipher, openValue, sealValue } from './cipher.ts';
 import type { SharedRows } from './rows.ts';
-import type { TurnRunner } from './turns.ts';
+import type { TurnRunner } from './turn-runner.ts';
 
 const PAGE_ROWS = 256;
 const EMPTY: RowsHead = { id: '', version: 0 };

@@ -8,7 +8,7 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { claimKey } from '../core/relay.ts';
 import { Exchange, type SharedStore } from './exchange.ts';
-import { TurnRunner } from './turns.ts';
+import { TurnRunner } from './turn-runner.ts';
 
 const POLL_MS = 1000;
 const CHANGED_MS = 50; // the delay after a change, so that a burst of writes is synced together

@@ -6,7 +6,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { warn } from '../../../platform/callbacks.ts';
 import type { OpenHost } from '../../../platform/open-host.ts';
 import type { StoredWrite, Telemetry } from '../../../core/ports/index.ts';
-import { LoadIntent } from '../core/lazy-load.ts';
+import { LoadIntent } from '../core/load-requests.ts';
 
 export function createDamageHandler(home: string, opened: Promise<OpenHost>, telemetry: Telemetry): (record: StoredWrite) => void {
   const reported = new Set<string>();

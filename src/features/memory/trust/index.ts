@@ -3,4 +3,4 @@ export { eigenTrust, type TrustGraph } from './eigen-trust.ts';
 export { type Evidence, Reputation } from './reputation.ts';
 export { transitiveTrust, type Vouch } from './transitive.ts';
 export { cappedAuthority, effectiveConfidence, type Assertion } from './confidence.ts';
-export { DEFAULT_TRUST, type TrustBasis, trustTable } from './trust.ts';
+export { DEFAULT_TRUST, type TrustBasis, trustTable } from './trust-table.ts';

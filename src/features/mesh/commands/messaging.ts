@@ -1,6 +1,6 @@
 /** The mesh commands that send something to agents: broadcast, ask and delegate. */
 import type { mesh } from '../../../core/contracts/index.ts';
-import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../cascade.ts';
+import { cascadeLines, isCascade, phaseLines, stoppedAfter } from '../phase-summary.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { arrivalLines, behindLines, pluralize, refused, SHOWN, formatClockTime } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';

@@ -26,8 +26,8 @@ import {
   urgentLine,
 } from '../format.ts';
 import type { LiveMesh } from '../live-mesh.ts';
-import type { OperationPicture } from '../picture.ts';
-import type { Conversation } from '../sentences.ts';
+import type { OperationPicture } from '../monitor.ts';
+import type { Conversation } from '../conversation.ts';
 import type { Line, MeshCommandRequest, MeshCommandReply, MeshTop, MeshLive } from './types.ts';
 import { countLost } from './replies.ts';
 

@@ -3,7 +3,7 @@ import type { mesh } from '../../../core/contracts/index.ts';
 import type { Incident, Job, MeshStatus } from '../core/index.ts';
 import type { WorkInProgress } from '../io/index.ts';
 import type { Moment } from '../report.ts';
-import type { OperationPicture } from '../picture.ts';
+import type { OperationPicture } from '../monitor.ts';
 import type { AskOptions, MeshFigures, SectorHealth } from '../live/types.ts';
 
 /** One line of output. `alarm` marks rejections, open breakers and halts; `conflict` is informational. */

@@ -17,7 +17,7 @@ import { HORIZON_MS, WIDE_WINDOW_MS } from './arrival.ts';
 import { CLASSES, HUMAN, PRIOR_SERVICE_MS, PRIOR_UNIT_SHARE, payloadUnits } from './classes.ts';
 import { criticalTau } from './estimator.ts';
 import { allowedIn, type Mode, RESTRICTIONS } from './modes.ts';
-import type { MeshPlacement } from './places.ts';
+import type { MeshPlacement } from './placement.ts';
 import { decideBeforeT, type QuorumRule, trinaryQuorum } from './quorum.ts';
 import { decisionMs, isTwoPhase, REPORT_MS, sumOfOutcomes } from './two-phase.ts';
 

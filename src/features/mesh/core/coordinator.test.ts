@@ -3,7 +3,7 @@ import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
-import { MeshPlacement } from './places.ts';
+import { MeshPlacement } from './placement.ts';
 
 const places = new MeshPlacement({
   shape: { sectors: 2, clustersPerSector: 1, agentsPerCluster: 30 },

@@ -3,7 +3,7 @@ import { mesh } from '../../../core/contracts/index.ts';
 import { base64 } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
-import { MeshPlacement } from './places.ts';
+import { MeshPlacement } from './placement.ts';
 
 const HOST = 'host:mesh/1';
 const STEP = 'operation/o#0';

@@ -30,7 +30,7 @@ import { CLASSES, HUMAN, payloadUnits } from './classes.ts';
 import { criticalTau, type Estimator, type Observation, TAUS } from './estimator.ts';
 import { planCalls, type PrepareTimes } from './module-plan.ts';
 import { Operation } from './operation.ts';
-import { type MeshPlacement, encodeRuns } from './places.ts';
+import { type MeshPlacement, encodeRuns } from './placement.ts';
 import { OFFLINE, SETTLED_AFTER } from './registry.ts';
 import { decisionMs, isTwoPhase, OutcomeCounts, REPORT_MS } from './two-phase.ts';
 

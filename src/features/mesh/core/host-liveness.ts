@@ -9,9 +9,9 @@ import type { Effects } from '../../../core/ports/index.ts';
 import type { HealthCounts } from '../../../core/structures/index.ts';
 import { ClockBound, type ClockEstimate } from './clock-bound.ts';
 import { applyHostHeartbeat } from './host-heartbeat.ts';
-import { hostPart, encodeRuns } from './places.ts';
+import { hostPart, encodeRuns } from './placement.ts';
 import { OFFLINE } from './registry.ts';
-import { SERVING_PERMILLE } from './service.ts';
+import { SERVING_PERMILLE } from './availability.ts';
 import { BEAT_MS, type Region } from './region.ts';
 import type { Restores } from './restores.ts';
 

@@ -11,7 +11,7 @@
  * `members/` implements the mesh of a fleet's named members, as the state machines `Root`, `Coordinator` and `MemberHost`.
  */
 export type { Accuracy } from './accuracy.ts';
-export { AgentActor, type AgentActorOptions, type AgentModel, type SimulatedWork } from './agent-room.ts';
+export { AgentActor, type AgentActorOptions, type AgentModel, type SimulatedWork } from './agent-actor.ts';
 /** Latency anomalies, and planning when to instruct each agent. */
 export { detectAnomalies, type Anomaly, freezeIfCoordinated } from './anomaly.ts';
 export {
@@ -58,10 +58,10 @@ export {
   type JobResult,
   JobActor,
   type OnCallPerson,
-} from './job-room.ts';
+} from './job-actor.ts';
 /** Operation strategies, the placement of agents, and the mesh actor with its status reports. */
 export { resolveStrategy } from './conductor.ts';
-export { type MeshLayout, MeshPlacement, encodeRuns, SKILLS } from './places.ts';
+export { type MeshLayout, MeshPlacement, encodeRuns, SKILLS } from './placement.ts';
 export {
   type AgentStatus,
   type Calibration,
@@ -71,9 +71,9 @@ export {
   type MeshActorOptions,
   type MeshStatus,
   type SectorStatus,
-} from './mesh-room.ts';
+} from './mesh-actor.ts';
 export type { Sample } from './history.ts';
-export type { Outage, AvailabilityReport, AvailabilityDay } from './service.ts';
+export type { Outage, AvailabilityReport, AvailabilityDay } from './availability.ts';
 export { FAILURE_CLASSES, type FailureClass, type Incident, INCIDENTS_MAX } from './recovery.ts';
 export { type HeartbeatResult, applyHostHeartbeat } from './host-heartbeat.ts';
 /** Latency estimates, degraded modes, quorum decisions, and the registry and topology of agents. */

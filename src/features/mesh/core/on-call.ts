@@ -1,6 +1,6 @@
 /**
  * Calendar arithmetic for on-call windows: the weekly periods in which a mesh may ask a person a question. Windows are in local
- * time, given by a fixed UTC offset in minutes. `job-room.ts` stores the people.
+ * time, given by a fixed UTC offset in minutes. `job-actor.ts` stores the people.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';

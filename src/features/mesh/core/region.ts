@@ -7,10 +7,10 @@ import type { Effects } from '../../../core/ports/index.ts';
 import { Breakers } from './breakers.ts';
 import { ConflictLog } from './conflicts.ts';
 import { Estimator } from './estimator.ts';
-import type { MeshPlacement } from './places.ts';
+import type { MeshPlacement } from './placement.ts';
 import { type Incident, Recovery } from './recovery.ts';
 import { Registry } from './registry.ts';
-import { Outages } from './service.ts';
+import { Outages } from './availability.ts';
 
 export const BEAT_MS = 1_000;
 const JOINED_MS = 10_000;

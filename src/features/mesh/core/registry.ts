@@ -16,7 +16,7 @@ import {
   type NoMatch,
 } from '../../../core/structures/index.ts';
 import { CLASSES, HUMAN, type ImpedanceClass, PRIOR_FORWARD_MS, PRIOR_SERVICE_MS } from './classes.ts';
-import type { MeshLayout } from './places.ts';
+import type { MeshLayout } from './placement.ts';
 import { ensureCapacity, type Topology } from './topology.ts';
 
 /** The score above which an agent is degraded: a lead of 2,000 ms. */

@@ -8,7 +8,7 @@ import type { QuantileSketch } from '../../../core/structures/index.ts';
 import { clusterSketch, leadSketch } from './arrival.ts';
 import type { Breakers } from './breakers.ts';
 import { CLASSES, HUMAN } from './classes.ts';
-import type { MeshPlacement } from './places.ts';
+import type { MeshPlacement } from './placement.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
 /** Agents per input. They take 0.2 ms, or 1 ms before JIT compilation. */

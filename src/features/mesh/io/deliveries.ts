@@ -4,7 +4,7 @@
  */
 import { encodeAnswer } from './answers.ts';
 import { payloadFields, type DecodedBroadcast } from './context.ts';
-import { BroadcastTracker } from './given.ts';
+import { BroadcastTracker } from './broadcast-tracker.ts';
 import { Cancelled, type ModuleCalls } from './module-calls.ts';
 import type { AgentCall, AgentProgram } from './work.ts';
 

@@ -8,7 +8,7 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { host as between, mesh } from '../../../core/contracts/index.ts';
 import { base64, idSource } from '../../../core/kernel/index.ts';
 import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
-import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
+import { schemaLibrary } from '../../../runtime/embedded/schema-library.ts';
 import { openCrypto } from '../../../runtime/embedded/crypto/index.ts';
 import { machineMs } from './machine-time.ts';
 import { SocketSpoke } from '../../../runtime/embedded/bus/socket-spoke.ts';

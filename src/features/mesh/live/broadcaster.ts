@@ -8,7 +8,7 @@ import { type MeshStatus, HUMAN } from '../core/index.ts';
 import { nextContext, usualMs } from '../io/index.ts';
 import { type AgentSnapshot, saveSnapshotSync, saveSnapshot, readSnapshot } from '../backup.ts';
 import { BroadcastHistory } from '../broadcasts.ts';
-import { stoppedAfter } from '../cascade.ts';
+import { stoppedAfter } from '../phase-summary.ts';
 import type { AskOptions, Told } from './types.ts';
 import type { MeshParts } from './start.ts';
 import { CATCH_UP, type Operations } from './operations.ts';

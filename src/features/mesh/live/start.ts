@@ -29,7 +29,7 @@ import { storeDirectory } from '../../../platform/mesh-store-path.ts';
 import { MeshPrograms } from '../programs.ts';
 import { RootCost } from '../root-cost.ts';
 import { machineLoad } from '../report.ts';
-import { MonitoredActor, MeshMonitor } from '../picture.ts';
+import { MonitoredActor, MeshMonitor } from '../monitor.ts';
 import { Answers } from './answers.ts';
 import type { MeshOptions } from './types.ts';
 

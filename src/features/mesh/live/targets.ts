@@ -1,6 +1,6 @@
 /** Resolves a mesh's target names, such as `sector/7`, to agent numbers, and summarises the health of its sectors. */
 import { CLASSES, type MeshPlacement } from '../core/index.ts';
-import { AGENT_STATES, type MeshMonitor } from '../picture.ts';
+import { AGENT_STATES, type MeshMonitor } from '../monitor.ts';
 import type { SectorHealth } from './types.ts';
 
 /** The agents in a target: `mesh`, `sector/7`, `cluster/74`, `agent/812`, `class/E` or `host/1`. */

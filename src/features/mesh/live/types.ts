@@ -6,7 +6,7 @@ import type { Job } from '../core/index.ts';
 import type { HostFigures, WorkName } from '../io/index.ts';
 import type { Programs } from '../programs.ts';
 import type { ProgramLimits } from '../spending.ts';
-import type { OperationPicture } from '../picture.ts';
+import type { OperationPicture } from '../monitor.ts';
 
 /** Options of `openMesh`. */
 export interface MeshOptions {

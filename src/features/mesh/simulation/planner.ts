@@ -1,5 +1,5 @@
 /**
- * Simulates the mesh's planner and latency estimator alone, without hosts or messages, against the latency model in `truth.ts`.
+ * Simulates the mesh's planner and latency estimator alone, without hosts or messages, against the latency model in `latency-model.ts`.
  * Every ten simulated seconds, the agents of classes A to E must commit one operation at its target time T. An agent's "lead" is
  * its predicted time to be ready.
  */
@@ -18,7 +18,7 @@ import {
   Topology,
   hedgeWinner,
 } from '../core/index.ts';
-import { type Draw, LatencyModel, LATENCY_MODEL } from './truth.ts';
+import { type Draw, LatencyModel, LATENCY_MODEL } from './latency-model.ts';
 
 /** The quantile used for leads. Being late delays the other agents, so it costs 32 times as much as waiting while ready. */
 export const TAU: number = criticalTau(32, 1);

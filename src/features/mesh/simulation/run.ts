@@ -1,10 +1,10 @@
 /**
- * Runs the mesh's scheduler against the latency model of `truth.ts`, in virtual time, and counts the agents that commit within
+ * Runs the mesh's scheduler against the latency model of `latency-model.ts`, in virtual time, and counts the agents that commit within
  * the window around each operation's target time. The same options give the same result.
  */
 import { InvariantError } from '../../../core/kernel/index.ts';
 import { provideValidatorLibrary } from '../../../core/protocol/index.ts';
-import { schemaLibrary } from '../../../runtime/embedded/checking.ts';
+import { schemaLibrary } from '../../../runtime/embedded/schema-library.ts';
 import { SHAPE, type Shape } from '../core/index.ts';
 import { PlannerRounds, WINDOW_MS } from './planner.ts';
 import { runMesh } from './world.ts';

@@ -1,6 +1,6 @@
 /**
  * Simulates a whole mesh in virtual time: its real actors (the root, the coordinators and the hosts of agents) on simulated
- * hosts. `runtime/simulation` provides the network, clocks and crashes, and `truth.ts` models the agents' delays, work and
+ * hosts. `runtime/simulation` provides the network, clocks and crashes, and `latency-model.ts` models the agents' delays, work and
  * failures. The world also records when each agent really committed (its "books"), to check what the actors report. T is an
  * operation's target time, and a slot is an invited agent's place, which a standby may fill.
  */
@@ -31,7 +31,7 @@ import {
   type Simulation,
   type SimulationResult,
 } from '../../../runtime/simulation/index.ts';
-import { type Draw, LatencyModel, LATENCY_MODEL } from './truth.ts';
+import { type Draw, LatencyModel, LATENCY_MODEL } from './latency-model.ts';
 
 export interface MeshWorldOptions {
   readonly seed: string;

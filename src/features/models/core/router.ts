@@ -13,7 +13,7 @@
  */
 import type { inference } from '../contracts/index.ts';
 import type { Admission } from '../../../core/structures/index.ts';
-import { FairQueue } from './fair-line.ts';
+import { FairQueue } from './fair-queue.ts';
 import { KvMarket } from './kv-market.ts';
 import { type Prefill, Server, FAILED_CHECKS_MAX } from './server.ts';
 

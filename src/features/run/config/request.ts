@@ -5,7 +5,7 @@
  */
 import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from '../types.ts';
-import type { GoalPack } from '../goal-types.ts';
+import type { GoalPack } from '../goals/engine/goal-types.ts';
 import type { Allowances, Outcome } from '../../../platform/index.ts';
 import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { REVIEW_KINDS, type ReviewKind } from '../../../core/protocol/review-kinds.ts';

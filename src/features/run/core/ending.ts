@@ -1,7 +1,7 @@
 /** Decides whether a run has ended, and for what reason. A `stopped` run can be resumed, and a `finished` one is complete. */
 import type { work } from '../../../core/contracts/index.ts';
 import { isBusy, isOver } from './records.ts';
-import { describeUnusable, gatedTasks } from './landing/tip-baseline.ts';
+import { describeUnusable, gatedTasks } from '../verdict/core/tip-baseline.ts';
 
 /** The stages of the landing queue in which an activity is running for the change. */
 const IN_FLIGHT: ReadonlySet<work.LandingEntry['stage']> = new Set(['composing', 'checking', 'landing']);

@@ -1,17 +1,17 @@
 /**
  * Builds the payloads of the activities that the run's actor starts, from the run's records. The payloads of checks and landings
- * are built in landing/landing-queue.ts. In all of them, `fence` is the attempt number, which serves as a fencing token.
+ * are built in delivery/core/landing-queue.ts. In all of them, `fence` is the attempt number, which serves as a fencing token.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { conversationText } from './conversation.ts';
-import { commitMessage } from './landing/commit-message.ts';
-import { guardChecks, tipInstallsOnline } from './landing/landing-queue.ts';
-import { mergeClaims } from './merges.ts';
+import { conversationText } from '../agents/core/conversation.ts';
+import { commitMessage } from '../delivery/core/commit-message.ts';
+import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
+import { mergeClaims } from '../delivery/core/merges.ts';
 import { queuedAttempt, lastAttempt } from './records.ts';
-import { mayInstallOnline } from './landing/review.ts';
+import { mayInstallOnline } from '../verdict/core/review.ts';
 import { dependencyResults } from './results.ts';
-import { taskRivals } from './rivals.ts';
+import { taskRivals } from '../agents/core/rivals.ts';
 
 export function baselinePayload(run: work.RunRecord, now: number): work.BaselinePayload {
   const { spec, tip, tipTree = spec.baseTree, deadline } = run;

@@ -6,9 +6,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
-import { git } from '../adapters/repository/git.ts';
-import { derivedCommitMatcher, RunHistory } from '../adapters/repository/landed.ts';
-import { taskSlug } from '../adapters/repository/names.ts';
+import { git } from '../workspace/io/repository/git.ts';
+import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
+import { taskSlug } from '../workspace/io/repository/names.ts';
 
 const HEAD_CACHE_MS = 3000;
 const ENTRIES_PER_READ = 1000;

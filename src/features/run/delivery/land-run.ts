@@ -7,18 +7,18 @@ import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
-import type { GitIo } from '../adapters/index.ts';
+import type { GitIo } from '../workspace/io/index.ts';
+import type { Services } from '../goals/io/index.ts';
 import type { WorkTable } from '../activity-options.ts';
-import type { Services } from '../io/index.ts';
 import { rejectOnInterruption } from '../../../runtime/embedded/activity.ts';
 import { fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { ownIdentity } from '../../../runtime/embedded/process-identity.ts';
-import { applyCommitRules } from '../adapters/repository/commit-rules.ts';
-import { readCommit } from '../adapters/repository/commits.ts';
-import { applyLand, planLand } from '../adapters/repository/onto.ts';
-import type { Rebase } from '../adapters/repository/transplant.ts';
+import { applyCommitRules } from '../workspace/io/repository/commit-rules.ts';
+import { readCommit } from '../workspace/io/repository/commits.ts';
+import { applyLand, planLand } from '../workspace/io/repository/land-on-user-branch.ts';
+import type { Rebase } from '../workspace/io/repository/transplant.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
-import { verdictText } from '../core/landing/commit-message.ts';
+import { verdictText } from './core/commit-message.ts';
 import type { Halts } from '../../../platform/halt/halts.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { LandOptions, LandReport, RunView } from '../types.ts';
@@ -140,8 +140,8 @@ function runHaltScopes({ run: { spec } }: RunView): string[] {
  * change the user's own packages.
  */
 async function provideCopies(tree: string, repository: string, { prepared }: Places): Promise<void> {
-  const { linkNodeModules } = await import('../adapters/environment/dependencies.ts');
-  const { freshCopies } = await import('../adapters/environment/private-copies.ts');
+  const { linkNodeModules } = await import('../workspace/io/environment/link-node-modules.ts');
+  const { freshCopies } = await import('../workspace/io/environment/private-copies.ts');
   const copies = freshCopies({ clone: realpathSync.native(tree), repository: realpathSync.native(repository), prepared });
   await linkNodeModules(tree, repository, null, undefined, copies);
   await copies.dropUnusedModules();
@@ -257,7 +257,7 @@ async function withActivities<T>(
 ): Promise<T> {
   const record = join(places.workspaces(spec.run), 'land.jsonl');
   const [{ connectSupervisor }, { createPureThread, createWorkActivities }] = await Promise.all([
-    import('../../../runtime/embedded/warden/client.ts'),
+    import('../../../runtime/embedded/supervisor/client.ts'),
     import('../activities.ts'),
   ]);
   const supervisor = await connectSupervisor({

@@ -5,12 +5,12 @@
 import type { work } from '../../../core/contracts/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { repositoryAt } from '../adapters/repository/git.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../adapters/repository/merge-commits.ts';
-import { resolveCommit } from '../adapters/repository/open.ts';
-import { keepRef } from '../adapters/repository/refs.ts';
-import { currentTask, replyRejectionReason } from '../core/conversation.ts';
-import { hasMerge } from '../core/merges.ts';
+import { repositoryAt } from '../workspace/io/repository/git.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
+import { resolveCommit } from '../workspace/io/repository/open.ts';
+import { keepRef } from '../workspace/io/repository/refs.ts';
+import { currentTask, replyRejectionReason } from '../agents/core/conversation.ts';
+import { hasMerge } from './core/merges.ts';
 import type { LiveRun, Merged, MergeOptions, RunView } from '../types.ts';
 import { checkedId, findTask, deliverReply, catchProblem, type ReplySite, TRIES_MAX } from './reply-to-task.ts';
 import { resolvePersonName } from './signed-commands.ts';

@@ -1,8 +1,8 @@
 /** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
 import { unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { derivedCommitMatcher, RunHistory } from '../adapters/repository/landed.ts';
-import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../adapters/repository/merge-commits.ts';
+import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
+import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
 import type { LandSite } from './land-run.ts';
 import { formatRetryCommand, PullRequestService } from './pull-request-service.ts';

@@ -4,8 +4,8 @@
  */
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';
-import { findOnPath } from '../adapters/agents/presets/presets.ts';
-import { taskSlug } from '../adapters/repository/names.ts';
+import { findOnPath } from '../agents/io/presets/resolve-agent.ts';
+import { taskSlug } from '../workspace/io/repository/names.ts';
 import type { PublishOptions, RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
 import type { LandSite } from './land-run.ts';

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { work } from '../../../core/contracts/index.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
-import { currentTask, hasReply, replyRejectionReason } from '../core/conversation.ts';
+import { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
 import { resolvePersonName, sendSigned, wellFormed } from './signed-commands.ts';
 import { type CheckoutSite, collectEdits, openCheckout } from './task-checkout.ts';
 import type { LiveRun, Replied, ReplyOptions, RunView, TaskCheckout } from '../types.ts';

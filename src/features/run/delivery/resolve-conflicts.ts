@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../../core/contracts/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
-import { currentTask } from '../core/conversation.ts';
+import { currentTask } from '../agents/core/conversation.ts';
 import { isBusy, isOver } from '../core/records.ts';
 import type { ResolveOptions, RunView } from '../types.ts';
 import { mergeIntoRun } from './merge-into-run.ts';

@@ -3,7 +3,7 @@
  * only on request. Agents that need no model do the work, and compilers, linters and the repository's tests judge it. The pack
  * uses only Skein's public API.
  */
-import type { GoalPack } from '../goal-types.ts';
+import type { GoalPack } from './engine/goal-types.ts';
 import { codemod } from './codemod/goal.ts';
 import { health } from './health/goal.ts';
 import { fixable, lint } from './lint/goal.ts';

@@ -4,9 +4,9 @@
  */
 import { dirname } from 'node:path';
 import { direct } from '../../../runtime/embedded/index.ts';
-import { childEnv, compareFingerprints, fingerprint, freePort } from '../adapters/index.ts';
-import { sharedDirectory } from '../io/index.ts';
-import type { AgentActivityDependencies } from '../adapters/agents/activity.ts';
+import { childEnv, compareFingerprints, fingerprint, freePort } from './io/index.ts';
+import { sharedDirectory } from '../goals/io/index.ts';
+import type { AgentActivityDependencies } from '../agents/io/activity.ts';
 import { LoopDetector } from '../../../core/budget/loop.ts';
 import { dependencyVariables } from './prepared-workspace.ts';
 import type { WorkTableOptions } from '../activity-options.ts';

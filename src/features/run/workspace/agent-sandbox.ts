@@ -6,10 +6,10 @@
 import { basename } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Problem } from '../../../platform/types.ts';
-import { userPath } from '../adapters/environment/env.ts';
+import { userPath } from './io/environment/env.ts';
 import { direct } from '../../../runtime/embedded/exec.ts';
-import { namespaceRemedy, readRestrictions } from '../../../runtime/embedded/warden/remedy.ts';
-import { detectSandbox } from '../../../runtime/embedded/warden/sandbox.ts';
+import { namespaceRemedy, readRestrictions } from '../../../runtime/embedded/supervisor/remedy.ts';
+import { detectSandbox } from '../../../runtime/embedded/supervisor/sandbox.ts';
 
 /** Matches the arguments that disable the sandbox of Codex. */
 const UNCONFINED =

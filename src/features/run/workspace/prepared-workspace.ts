@@ -4,11 +4,11 @@ import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { registryConfiguration } from '../adapters/environment/credentials.ts';
-import { copyGrantedFiles } from '../adapters/environment/granted-files.ts';
-import { provideDependencies } from '../adapters/environment/tree-dependencies.ts';
+import { registryConfiguration } from './io/environment/credentials.ts';
+import { copyGrantedFiles } from './io/environment/granted-files.ts';
+import { provideDependencies } from './io/environment/tree-dependencies.ts';
 import { ActivityError, type ActivityFunction } from '../../../runtime/embedded/index.ts';
-import { childEnv, freePort, workspaceActivity } from '../adapters/index.ts';
+import { childEnv, freePort, workspaceActivity } from './io/index.ts';
 import { removeAll } from '../../../runtime/embedded/paths.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 

@@ -4,9 +4,9 @@
  */
 export { type AccessRequirement, type AccessRules, type PeerGrant, TRUST_MAX, TRUST_MIN } from './access.ts';
 export { ENTITY_CHARS_MAX } from './entities.ts';
-export { type FleetActorOptions, FleetActor, type FleetView } from './fleet-room.ts';
+export { type FleetActorOptions, FleetActor, type FleetView } from './fleet-actor.ts';
 export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from './health.ts';
-export { GROWTH, type GrowthRules } from './meta-loop.ts';
+export { GROWTH, type GrowthRules } from './autoscaler.ts';
 export { requestChecksum } from './request-checksum.ts';
 export { rankBids } from './roster.ts';
 export { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';

@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { hex, SkeinError, StorageError } from '../../../core/kernel/index.ts';
 import { type Action, KeysError } from '../../../core/ports/index.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
-import { createStateDirectory } from '../home.ts';
+import { createStateDirectory } from '../state-directory.ts';
 import { openPersonalKey } from '../personal-key.ts';
 import { lockFile } from '../file-lock.ts';
 

@@ -37,7 +37,7 @@ export async function contractsCommand(flags: Parsed, surface: Surface): Promise
   }
   if (action === 'asyncapi' && first !== undefined) {
     const loaded = unwrap(await (await import('../fleet/load.ts')).loadFleet(first, surface.cwd));
-    const { describeFleetApi } = await import('../../../features/fleet/asyncapi.ts');
+    const { describeFleetApi } = await import('../../../features/fleet/catalog/asyncapi.ts');
     surface.stdout.write(`${JSON.stringify(describeFleetApi(loaded), null, 2)}\n`);
     return 0;
   }

@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Fleet, Finding } from '../../../operations/repo/index.ts';
-import { listHosts } from '../../../platform/home-hosts.ts';
+import { listHosts } from '../../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../../platform/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import { resolveHome, isHomeNamed } from '../../shared/home.ts';

@@ -5,7 +5,7 @@ import { downloadViaFile, isObjectUrl } from '../../../operations/object-storage
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
-import { backupPassphrase, stepProgress } from '../steps.ts';
+import { backupPassphrase, stepProgress } from '../backup-support.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 

@@ -1,6 +1,6 @@
 /** Prints one message of a running fleet: its present state, or its stream as it is written. */
-import type { FleetConnection } from '../../../features/fleet/connection.ts';
-import { remoteAccess } from '../../../features/fleet/remote-access.ts';
+import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
+import { remoteAccess } from '../../../features/fleet/client/remote-access.ts';
 import { type MessageMethods, messageMethods } from '../../../features/flow/message-methods.ts';
 import type { EndEvent } from '../../../features/flow/stream-events.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';

@@ -1,5 +1,5 @@
 /** Runs fleets as a service until a signal stops them, for `skein up` and `skein watch`. */
-import { fleetProbes } from '../../../features/fleet/health.ts';
+import { fleetProbes } from '../../../features/fleet/monitoring/health.ts';
 import type { ClusterOptions, FleetDefinition } from '../../../features/fleet/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { createStateDirectory, type Outcome, startTraceExport } from '../../../platform/index.ts';

@@ -7,7 +7,7 @@ import { refuse } from '../../../platform/problem.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import type { EventLog } from './event-log.ts';
 import { loadedFiles } from './load.ts';
-import { FileWatcher } from './watch.ts';
+import { FileWatcher } from './file-watcher.ts';
 
 const SAME_SIGNAL_MS = 50; // a signal this soon is a duplicate: npm forwards the Ctrl-C that its child has already received
 const CLOSE_MS = 1_000;

@@ -1,7 +1,7 @@
 /** What `skein forget` and `skein export` share: they act on one end user, in every fleet unless one is named. */
 import { basename, dirname } from 'node:path';
 import { SkeinError } from '../../../core/kernel/index.ts';
-import { recordPaths } from '../../../features/fleet/cluster/home.ts';
+import { recordPaths } from '../../../features/fleet/cluster/node-record.ts';
 import type { ServedUsers } from '../../../features/fleet/users/methods.ts';
 import { withUsers } from '../../../operations/users.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';

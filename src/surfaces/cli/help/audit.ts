@@ -229,7 +229,7 @@ export const AUDIT: Commands = {
     },
     examples: [['skein migrate support --store postgres://db/skein', 'Move the fleet `support`']],
     guide: 'guides/operations.md#audit-the-history',
-    load: async () => (await import('../cluster/import.ts')).migrateCommand,
+    load: async () => (await import('../cluster/migrate.ts')).migrateCommand,
   },
   backup: {
     usage: '<file>',

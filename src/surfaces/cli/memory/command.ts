@@ -1,6 +1,6 @@
 /** `skein memory`: selects one of the state directory's memories and dispatches to a subcommand. */
 import { type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
-import { attemptSocket } from '../../../features/run/context/attempt-memory.ts';
+import { attemptSocket } from '../../../features/run/agents/context/attempt-memory.ts';
 import {
   chooseMemory,
   writeDestination,

@@ -1,7 +1,7 @@
 /** `skein memory forget --all`: deletes every memory of the state directory, or the one that `--host` names. */
 import { basename, dirname } from 'node:path';
 import { forgetMemory } from '../../../features/memory/index.ts';
-import { runsThatUsed } from '../../../features/run/context/pending-memories.ts';
+import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
 import type { ExitCode } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { quotingRunWarning } from './forget.ts';

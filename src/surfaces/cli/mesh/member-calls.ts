@@ -1,6 +1,6 @@
 /** `skein mesh act` and `skein mesh gather`: one action or one request for the members of a running fleet. */
 import { randomUUID } from 'node:crypto';
-import { createMeshClient } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { ActResult, FleetConnection } from '../../../features/fleet/index.ts';
 import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
 import type { GatherOutcome, GatherResult } from '../../../platform/gather-types.ts';

@@ -1,5 +1,5 @@
 /** `skein mesh members` and `skein heal MEMBER`: the named members of a running fleet. */
-import { createMeshClient } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';

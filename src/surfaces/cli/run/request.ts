@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Prepared } from '../../../features/run/index.ts';
-import { withGoalModules } from '../../../features/run/goal-modules.ts';
+import { withGoalModules } from '../../../features/run/goals/engine/goal-modules.ts';
 import { checkLimitTargets } from '../../../features/run/config/limits.ts';
 import { buildRunRequest, type Settings, resolveSettings } from '../config/config.ts';
 import type { Parsed } from '../../shared/flags.ts';

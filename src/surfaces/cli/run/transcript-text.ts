@@ -1,5 +1,5 @@
 /** Renders the events of an agent's transcript for a terminal. Control sequences in the agent's output are removed. */
-import type { TranscriptEvent } from '../../../features/run/transcripts.ts';
+import type { TranscriptEvent } from '../../../features/run/history/transcripts.ts';
 import { clean, clip, clock, plural, type Style, type Tone } from '../../shared/terminal.ts';
 
 const TOOL_LINES_SHOWN = 4;

@@ -1,7 +1,7 @@
 /**
  * Sends commands for the mesh, such as `heal` and `freeze`, to `POST /act`, and shows the server's reply, which is lines of text.
  */
-import type { CommandReply } from './data.ts';
+import type { CommandReply } from './mesh-types.ts';
 import { call, toProblem, type View } from './ui.ts';
 
 /** Runs a command. With `plan` it changes nothing, and the reply says what it would do. */

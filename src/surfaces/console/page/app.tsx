@@ -8,7 +8,7 @@ import { useLayoutEffect } from 'preact/hooks';
 import { recoveries, signedOut } from './api.ts';
 import type { Area } from './area.ts';
 import { Load } from './components/states.tsx';
-import type { View } from './figures.ts';
+import type { View } from './format.ts';
 import { Brand, Frame, availableSections } from './frame.tsx';
 import { useData } from './resources.ts';
 import { endpoint } from './routes.ts';

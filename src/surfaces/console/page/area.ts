@@ -3,7 +3,7 @@
  * the views and other parts that it adds.
  */
 import type { Recover } from './api.ts';
-import type { View } from './figures.ts';
+import type { View } from './format.ts';
 import type { Place } from './router.ts';
 
 export interface ViewProps<Name extends string = never> {

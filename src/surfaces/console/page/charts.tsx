@@ -4,8 +4,8 @@
  * times around T.
  */
 import type { BootData } from './cells.ts';
-import type { Operation } from './data.ts';
-import { formatInteger, type View } from './figures.ts';
+import type { Operation } from './mesh-types.ts';
+import { formatInteger, type View } from './format.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 
 const FROM_MS = -10; // the arrival histogram starts 10 ms before T, and has bins of `STEP_MS`

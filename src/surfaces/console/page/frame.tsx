@@ -7,7 +7,7 @@ import { Dialog, Overlays } from './components/dialog.tsx';
 import { Icon, type IconName } from './components/icons.tsx';
 import { Facts, PageHeader } from './components/layout.tsx';
 import { Empty, Failure } from './components/states.tsx';
-import { formatClockTime, type Content, type View } from './figures.ts';
+import { formatClockTime, type Content, type View } from './format.ts';
 import { moveRow, shortcuts, useShortcut } from './keyboard.ts';
 import { link, match, navigate, place } from './router.ts';
 import { useSession } from './session.ts';

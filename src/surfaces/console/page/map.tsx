@@ -4,8 +4,8 @@
  */
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import { type BootData, type CellMap, cellMap, type SectorBox } from './cells.ts';
-import type { View } from './figures.ts';
-import type { Mesh } from './data.ts';
+import type { View } from './format.ts';
+import type { Mesh } from './mesh-types.ts';
 
 export function decodeCells(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));

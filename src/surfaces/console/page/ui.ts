@@ -15,7 +15,7 @@ export { Empty, Failure, Load } from './components/states.tsx';
 export { type Column, Pager, Table } from './components/table.tsx';
 export { type Bar, type Lane, Timeline } from './components/timeline.tsx';
 export { Clipped, Code, Json, Time } from './components/values.tsx';
-export { formatClockTime, type Content, formatDollars, percent, plural, type Tone, type View, escapeInvisible, formatInteger } from './figures.ts';
+export { formatClockTime, type Content, formatDollars, percent, plural, type Tone, type View, escapeInvisible, formatInteger } from './format.ts';
 export { useShortcut } from './keyboard.ts';
 export { type Page, type Paged, type Resource, useData, useLive, usePaged } from './resources.ts';
 export { link, linkHere, navigate, path, setQuery, useQuery, withQuery } from './router.ts';

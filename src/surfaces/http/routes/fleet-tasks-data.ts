@@ -3,7 +3,7 @@
  * be in this repository too, and is then listed only once.
  */
 import type { Static } from 'typebox';
-import { storeVersion } from '../../../features/run/reputation/archive.ts';
+import { storeVersion } from '../../../features/run/history/reputation/archive.ts';
 import { FLOW_HOST, type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
 import type { ApiContext } from '../context.ts';

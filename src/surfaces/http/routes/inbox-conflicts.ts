@@ -5,7 +5,7 @@
 import type { Static } from 'typebox';
 import { memory } from '../../../core/contracts/index.ts';
 import type { MemoryAccess } from '../../../features/memory/index.ts';
-import { listMemories, type StoredMemory } from '../../../features/memory/stored.ts';
+import { listMemories, type StoredMemory } from '../../../features/memory/list-memories.ts';
 import { readStore } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';

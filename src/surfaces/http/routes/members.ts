@@ -1,5 +1,5 @@
 /** The routes for the members of a fleet's mesh: their health and quarantine, coordinated actions and scatter-gather. */
-import { createMeshClient } from '../../../features/fleet/client.ts';
+import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ContractName, IDEMPOTENCY, FleetParams, idempotencyKeyHeader, resolveContractType } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';

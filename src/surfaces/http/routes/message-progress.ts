@@ -1,8 +1,8 @@
 /**
  * The routes that read the state of a message, search messages by their attributes, and follow the stream that a handler writes.
  */
-import type { FleetConnection } from '../../../features/fleet/connection.ts';
-import { remoteAccess } from '../../../features/fleet/remote-access.ts';
+import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
+import { remoteAccess } from '../../../features/fleet/client/remote-access.ts';
 import type { MessageAccess } from '../../../features/flow/message-access.ts';
 import type { FindOptions } from '../../../features/flow/message-methods.ts';
 import type { StreamEvent, StreamOptions } from '../../../features/flow/stream-events.ts';

@@ -1,9 +1,9 @@
 /** The routes that list a running fleet's contracts, and that send, await, signal and cancel a message. */
 import { randomUUID } from 'node:crypto';
 import type { Static } from 'typebox';
-import type { FleetConnection } from '../../../features/fleet/connection.ts';
-import { CONTRACT_ROLES, type ListedContract } from '../../../features/fleet/contract-list.ts';
-import { decodeError, type SignalState } from '../../../features/fleet/wire.ts';
+import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
+import { CONTRACT_ROLES, type ListedContract } from '../../../features/fleet/catalog/contract-list.ts';
+import { decodeError, type SignalState } from '../../../features/fleet/client/wire.ts';
 import type { Attributes } from '../../../features/flow/index.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';

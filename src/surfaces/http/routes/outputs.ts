@@ -1,5 +1,5 @@
 /** The route that streams a fleet's output log as server-sent events. The client keeps the cursor. */
-import type { FleetConnection } from '../../../features/fleet/connection.ts';
+import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import type { FleetClient } from '../../../features/fleet/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';

@@ -1,8 +1,8 @@
 /** The routes that read the transcript and the diff of one attempt at a task, in pages. An attempt's `fence` is its number. */
 import type { work } from '../../../core/contracts/index.ts';
-import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/evidence/changed-files.ts';
-import { storedOutput } from '../../../features/run/stored-output.ts';
-import { RunTranscripts, type TranscriptEvent } from '../../../features/run/transcripts.ts';
+import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/history/changed-files.ts';
+import { storedOutput } from '../../../features/run/history/stored-output.ts';
+import { RunTranscripts, type TranscriptEvent } from '../../../features/run/history/transcripts.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';

@@ -3,7 +3,7 @@ import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/io/index.ts';
+import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { judge } from './judge.ts';

@@ -2,16 +2,14 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { runChecks } from '../../../../src/features/run/verification/run-checks.ts';
+import { runChecks } from '../../../../src/features/run/checks/run-checks.ts';
 import type { WorkTableOptions } from '../../../../src/features/run/activity-options.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { detectChecks } from '../../../../src/features/run/io/index.ts';
+import { detectChecks, type ChecksConfig } from '../../../../src/features/run/checks/io/index.ts';
+import { readTree } from '../../../../src/features/run/workspace/io/index.ts';
+import type { ChecksConfig } from '../../../../src/features/run/checks/io/detect.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/index.ts';
-import { readTree } from '../../../../src/features/run/adapters/index.ts';
-import type { ChecksConfig } from '../../../../src/features/run/io/checks/index.ts';
-import { Repository } from './repository.ts';
-
-type Files = Record<string, string | null>;
+ull>;
 type Options = Partial<work.CheckPayload> & { claims?: string[]; altersChecks?: boolean; title?: string };
 
 /** `sandbox` is only what the activities are told: programs run directly. */

@@ -3,9 +3,9 @@ import { existsSync, lstatSync, readFileSync, realpathSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/io/index.ts';
+import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
+import { languageEnv, externalLinkTargets, listMissingIgnoredFiles, linkNodeModules } from '../../../../src/features/run/workspace/io/index.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
-import { languageEnv, externalLinkTargets, listMissingIgnoredFiles, linkNodeModules } from '../../../../src/features/run/adapters/index.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
 

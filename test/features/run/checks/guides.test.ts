@@ -1,6 +1,6 @@
 /** The main examples of the guides on checks, agents, the sandbox, secrets and dependencies. */
 import { describe, expect, it } from 'vitest';
-import { parseTasks } from '../../../../src/features/run/core/task-list/task-file.ts';
+import { parseTasks } from '../../../../src/features/run/tasks/core/task-file.ts';
 import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
 
 const FILES = {

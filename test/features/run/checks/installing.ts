@@ -7,9 +7,9 @@ import { promisify } from 'node:util';
 import {
   type DependencyRequest,
   provideDependencies,
-} from '../../../../src/features/run/adapters/environment/tree-dependencies.ts';
+} from '../../../../src/features/run/workspace/io/environment/tree-dependencies.ts';
 import { direct, type Exec } from '../../../../src/runtime/embedded/exec.ts';
-import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/warden/sandbox.ts';
+import { detectSandbox, sandboxed } from '../../../../src/runtime/embedded/supervisor/sandbox.ts';
 import { Repository } from './repository.ts';
 
 type Files = Readonly<Record<string, string | null>>;

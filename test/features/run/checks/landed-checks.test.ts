@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { groupingLandedChecks } from '../../../../src/features/run/verification/landed-checks.ts';
+import { groupingLandedChecks } from '../../../../src/features/run/checks/landed-checks.ts';
 import { outcome, project } from './changes.ts';
 
 const looks = ['a', 'b', 'c', 'd', "it's"].map((word, i) => ({ task: `t${i}`, command: `grep -qx "${word}" note` }));

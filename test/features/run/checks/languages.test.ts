@@ -4,7 +4,7 @@ import { symlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, describe, expect, it } from 'vitest';
-import { baselineActivity, Checks, detectChecks } from '../../../../src/features/run/io/index.ts';
+import { baselineActivity, Checks, detectChecks } from '../../../../src/features/run/checks/io/index.ts';
 import type { work } from '../../../../src/core/contracts/index.ts';
 import { Repository } from './repository.ts';
 

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { treeOnDisk } from '../../../../src/features/run/io/checks/redetect.ts';
-import { languageEnv } from '../../../../src/features/run/adapters/environment/index.ts';
-import { checkOutTree } from '../../../../src/features/run/adapters/index.ts';
+import { treeOnDisk } from '../../../../src/features/run/checks/io/redetect.ts';
+import { languageEnv } from '../../../../src/features/run/workspace/io/environment/languages.ts';
+import { checkOutTree } from '../../../../src/features/run/workspace/io/index.ts';
 import { outcome, project } from './changes.ts';
 import { Repository } from './repository.ts';
 

@@ -1,7 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import type { RunNews, RunView } from '../../../../src/index.ts';
 import { openFleet } from '../../../../src/index.ts';
-import { defineGoal } from '../../../../src/features/run/goal-definition.ts';
+import { defineGoal } from '../../../../src/features/run/goals/engine/goal-definition.ts';
 import { pack as builtIn } from '../../../../src/features/run/goals/index.ts';
 import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
 import { git, repository, request, runToEnd } from '../repositories.ts';

@@ -1,8 +1,8 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { withGoalModules } from '../../../../src/features/run/goal-modules.ts';
-import { relocated } from '../../../../src/features/run/goal-programs.ts';
+import { withGoalModules } from '../../../../src/features/run/goals/engine/goal-modules.ts';
+import { relocated } from '../../../../src/features/run/goals/engine/goal-programs.ts';
 import { pack } from '../../../../src/features/run/goals/index.ts';
 import { fleetOf, repository, request, shell, temporary } from '../repositories.ts';
 

@@ -2,9 +2,9 @@
  * Attempts of a model, one after another, in a process of their own that is started as an agent is: without the export condition
  * `source`, which packages of others know too. Waits take no time: the clock of an attempt moves by what it wanted to wait.
  */
-import { type ConversationLimits, runConversation, type ConversationOutcome, type ModelAgentEvent } from '../../../../src/features/run/adapters/agents/model/conversation.ts';
-import { connectModel } from '../../../../src/features/run/adapters/agents/model/provider.ts';
-import { createModelTools } from '../../../../src/features/run/adapters/agents/model/tools.ts';
+import { type ConversationLimits, runConversation, type ConversationOutcome, type ModelAgentEvent } from '../../../../src/features/run/agents/io/model/conversation.ts';
+import { connectModel } from '../../../../src/features/run/agents/io/model/provider.ts';
+import { createModelTools } from '../../../../src/features/run/agents/io/model/tools.ts';
 
 export interface Wanted {
   readonly url: string;

@@ -6,9 +6,10 @@ import {
   openCheckoutPool,
   releaseCheckout,
   usingCheckout,
-} from '../../../../src/features/run/adapters/repository/checkout-pool.ts';
-import { checkOutTree, discardActivity } from '../../../../src/features/run/adapters/repository/index.ts';
-import { removeInBackground } from '../../../../src/features/run/adapters/repository/remove-tree.ts';
+} from '../../../../src/features/run/workspace/io/repository/checkout-pool.ts';
+import { checkOutTree } from '../../../../src/features/run/workspace/io/repository/checkout.ts';
+import { discardActivity } from '../../../../src/features/run/workspace/io/repository/workspace.ts';
+import { removeInBackground } from '../../../../src/features/run/workspace/io/repository/remove-tree.ts';
 import { bench, commit, FILES, makeRepository, sh, temporary, write } from './support.ts';
 
 const PROJECT = { ...FILES, 'kept/same.txt': 'same\n', 'src/deep/c.js': 'c\n', 'old/only.txt': 'only\n' };

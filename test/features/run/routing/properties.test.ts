@@ -1,8 +1,8 @@
 /** Properties of routing over seeded pools of busy, rate-limited and crashing agents. */
 import { describe, expect, it } from 'vitest';
 import type { work } from '../../../../src/core/contracts/index.ts';
-import { Estimates } from '../../../../src/features/run/core/routing/estimates.ts';
-import { viableAgents } from '../../../../src/features/run/core/routing/ranking.ts';
+import { Estimates } from '../../../../src/features/run/plan/core/routing/estimates.ts';
+import { viableAgents } from '../../../../src/features/run/plan/core/routing/ranking.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import { scaled, SEED } from '../../../seeds.ts';
 import { type ScriptedAgent, ScriptedPool, task, type Workload } from './scripted-pool.ts';

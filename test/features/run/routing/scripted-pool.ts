@@ -5,8 +5,8 @@
  */
 import { work } from '../../../../src/core/contracts/index.ts';
 import { makePlan, WorkActor, type WorkView } from '../../../../src/features/run/core/index.ts';
-import { sortByDependencies } from '../../../../src/features/run/core/task-order.ts';
-import { markCritical } from '../../../../src/features/run/plan-routing.ts';
+import { sortByDependencies } from '../../../../src/features/run/tasks/core/task-order.ts';
+import { markCritical } from '../../../../src/features/run/plan/plan-routing.ts';
 import { seededRandom } from '../../../../src/core/kernel/index.ts';
 import type { Activity, Context, Effects, ActorInput, StoredRecord } from '../../../../src/core/ports/index.ts';
 import type { Contract } from '../../../../src/core/protocol/index.ts';

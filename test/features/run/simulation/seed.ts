@@ -3,7 +3,7 @@ import { simulate } from '../../../../src/runtime/simulation/index.ts';
 import { describeRun } from '../../../runtime/simulation/describe-run.ts';
 import { drawPlan, WorkWorld } from './work-world.ts';
 
-await import('../../../../src/runtime/embedded/checking.ts'); // simulated messages are checked too
+await import('../../../../src/runtime/embedded/schema-library.ts'); // simulated messages are checked too
 const [seed = '0', step] = process.argv.slice(2);
 const result = simulate(
   { seed, trace: true, ...(step === undefined ? {} : { crashAtStep: Number(step) }) },

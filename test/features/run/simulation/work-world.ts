@@ -8,7 +8,7 @@ import { canonicalJson, idSource, type Json, type Millis, type Random, sha256Hex
 import { catalogue, work } from '../../../../src/core/contracts/index.ts';
 import { type Contract, messageIdentityKey, makeEnvelope } from '../../../../src/core/protocol/index.ts';
 import type { ActivityRequest, BlobRef, Outcome, RecordWrite, Actor, StoredRecord } from '../../../../src/core/ports/index.ts';
-import { ledgerDiscrepancies } from '../../../../src/features/run/evidence/receipts.ts';
+import { ledgerDiscrepancies } from '../../../../src/features/run/history/verify-records.ts';
 import { WorkActor } from '../../../../src/features/run/core/index.ts';
 import {
   type SimActivityContext,

@@ -2,7 +2,7 @@
  * The memory of an agent that is placed in a region with its own database. The agent learns into the region's memory, and recalls
  * from both the region's and the fleet's.
  */
-import type { RecallStore } from '../../recall.ts';
+import type { RecallStore } from '../../memory/context-methods.ts';
 
 const RECALL_LIMIT = 20; // the default `limit` of a recall
 

@@ -10,9 +10,9 @@ import { equalBytes, fromHex, hex, type Millis } from '../../../../core/kernel/i
 import type { Effects, Outcome, StoredRecord } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
 import { baseScopeName } from '../access.ts';
-import type { EntryScope, EntryChanges } from '../engram-scope.ts';
-import { type MessageHandler, type MessageTurn, on, type MemoryPart, type Turn } from '../part.ts';
-import type { ScopeRegistry } from '../scopes.ts';
+import type { EntryScope, EntryChanges } from '../entry-scope.ts';
+import { type MessageHandler, type MessageTurn, on, type MemoryPart, type Turn } from '../actor-part.ts';
+import type { ScopeRegistry } from '../scope-registry.ts';
 import { type Group, memberIndex, type Proposal, buildProposal, slotId } from './group.ts';
 import { SLOT_KEY, SLOT_TABLE, Slots } from './slots.ts';
 

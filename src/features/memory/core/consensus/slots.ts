@@ -7,7 +7,7 @@ import { memory, memoryConsensus } from '../../../../core/contracts/index.ts';
 import { base64, fromBase64, fromHex, type Json, type Millis, utf8 } from '../../../../core/kernel/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
 import type { Crypto, KeyPair } from '../../../../core/protocol/index.ts';
-import { coordinationActivity, type Turn } from '../part.ts';
+import { coordinationActivity, type Turn } from '../actor-part.ts';
 import { initialPrimary, type Group } from './group.ts';
 import type { Environment, Instance } from './instance.ts';
 import { Paxos, type PaxosState } from './paxos.ts';

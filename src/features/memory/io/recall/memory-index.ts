@@ -8,7 +8,7 @@ import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite, Store } from '../../../../core/ports/index.ts';
 import { NewerFormatError } from '../../../../runtime/embedded/format-version.ts';
 import { deleteIndexFile, IndexFile } from './index-file.ts';
-import { type Follower, trackPosition } from './position.ts';
+import { type Follower, trackPosition } from './store-position.ts';
 import { clearTermCache } from './terms.ts';
 
 const PAGE = 500; // memories compared in one turn of the event loop

@@ -8,7 +8,7 @@ import { setImmediate } from 'node:timers/promises';
 import { memory } from '../../../../core/contracts/index.ts';
 import type { RecordSource, RecordWrite } from '../../../../core/ports/index.ts';
 import type { SegmentKeys } from '../../../../runtime/embedded/index.ts';
-import type { Follower } from '../recall/position.ts';
+import type { Follower } from '../recall/store-position.ts';
 import { type Chunked, embeddingChunks } from './chunks.ts';
 import { isDamage, removeVectors, VectorFile } from './vector-file.ts';
 

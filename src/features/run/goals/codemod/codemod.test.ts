@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { afterEach, describe, expect, it } from 'vitest';
-import { programArgv } from '../programs/entry.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
 import { loadAstGrep, applyFix, matchingLines, readRules } from './ast-grep.ts';
 

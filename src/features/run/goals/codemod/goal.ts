@@ -4,8 +4,8 @@
  */
 import { access } from 'node:fs/promises';
 import { isAbsolute, join } from 'node:path';
-import type { Goal } from '../../goal-types.ts';
-import { programArgv } from '../programs/entry.ts';
+import type { Goal } from '../engine/goal-types.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { localAgentSpec, EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 
 const PROBE_MS = 300_000;

@@ -5,8 +5,8 @@
 import { createHash } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { extname, isAbsolute, join } from 'node:path';
-import { programArgv } from '../programs/entry.ts';
-import { withoutLintIgnored } from '../programs/linted.ts';
+import { programArgv } from '../programs/program-paths.ts';
+import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import { literalClaim, formatCount, openProbe, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE } from '../programs/sources.ts';

@@ -1,5 +1,5 @@
 /** Finds runtime import cycles: modules that import each other at load time. Type-only imports do not count. */
-import type { ModuleGraph } from '../../io/checks/for-programs.ts';
+import type { ModuleGraph } from '../../checks/io/for-programs.ts';
 
 export interface Cycles {
   /** The shortest cycle, with its first module repeated at the end. Empty if there is none. */

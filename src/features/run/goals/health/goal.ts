@@ -2,8 +2,8 @@
  * Defines the `health` goal, which reports findings and measurements about the repository and its checks, but creates no tasks.
  * The timing probe runs last, because it needs an otherwise idle machine.
  */
-import type { Goal } from '../../goal-types.ts';
-import { programArgv } from '../programs/entry.ts';
+import type { Goal } from '../engine/goal-types.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 
 const SHAPE_MS = 60_000;

@@ -3,7 +3,7 @@
  * and to measure how long the checks take alone and in parallel. It takes one measurement at a time.
  */
 import { join } from 'node:path';
-import { narrow } from '../../io/checks/for-programs.ts';
+import { narrow } from '../../checks/io/for-programs.ts';
 import { runChild } from '../programs/child.ts';
 import { type Check, formatCount, inDirectory, openProbe, type Probe, formatDuration } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';

@@ -1,8 +1,8 @@
 /** Runs one test check for the `health` goal, optionally serially or shuffled, and extracts each test's result and duration. */
 import { join } from 'node:path';
-import { narrow, plain, readTests, runnerOf } from '../../io/checks/for-programs.ts';
+import { narrow, plain, readTests, runnerOf } from '../../checks/io/for-programs.ts';
 import { type ChildResult, runChild } from '../programs/child.ts';
-import { plainJavaScriptPath } from '../programs/entry.ts';
+import { plainJavaScriptPath } from '../programs/program-paths.ts';
 import type { Check } from '../programs/probe.ts';
 import { readEvents } from '../programs/test-events.ts';
 

@@ -2,8 +2,8 @@
  * The static probe of the `health` goal. It reports a repository's packages, languages, size, import cycles and missing checks.
  * It only reads files and starts no programs.
  */
-import { moduleGraph, type ModuleGraph } from '../../io/checks/for-programs.ts';
-import { withoutLintIgnored } from '../programs/linted.ts';
+import { moduleGraph, type ModuleGraph } from '../../checks/io/for-programs.ts';
+import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import { formatCount, openProbe, type Probe } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CODE, isSource } from '../programs/sources.ts';

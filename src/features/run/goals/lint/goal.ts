@@ -2,8 +2,8 @@
  * Defines the two goals that apply a linter's automatic fixes. `fixable` runs by default if a check uses a linter, and applies
  * only safe fixes. `lint` runs on request and applies all of them.
  */
-import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
-import { programArgv } from '../programs/entry.ts';
+import type { Goal, GoalPlan, GoalScene } from '../engine/goal-types.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { localAgentSpec, EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 import { lintCommand } from './command.ts';
 

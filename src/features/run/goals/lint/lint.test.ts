@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { programArgv } from '../programs/entry.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { check, type Fixture, fixture, type Heard } from '../../../../../test/features/run/goals/fixture.ts';
 import { lintCommand } from './command.ts';
 

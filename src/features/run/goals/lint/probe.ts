@@ -5,7 +5,7 @@
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { programArgv } from '../programs/entry.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { CHANGES_BEHAVIOUR } from './behaviour.ts';

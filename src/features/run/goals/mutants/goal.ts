@@ -2,8 +2,8 @@
  * Defines the `mutants` goal, which measures how many small injected faults the tests detect. It runs modified code, so it
  * requires the full sandbox unless the user explicitly asks for it.
  */
-import type { Goal } from '../../goal-types.ts';
-import { programArgv } from '../programs/entry.ts';
+import type { Goal } from '../engine/goal-types.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { EMPTY_PLAN, probeSpec } from '../programs/plan.ts';
 
 const PROBE_MS = 600_000;

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import * as fc from 'fast-check';
 import ts from 'typescript-classic';
 import { afterEach, describe, expect, it } from 'vitest';
-import { programArgv } from '../programs/entry.ts';
+import { programArgv } from '../programs/program-paths.ts';
 import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
 import { applyMutant, generateMutants, sedScript } from './operators.ts';
 import { wilsonInterval, drawSample } from './sample.ts';

@@ -5,15 +5,15 @@
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { narrow, testFiles } from '../../io/checks/for-programs.ts';
-import { withoutLintIgnored } from '../programs/linted.ts';
+import { narrow, testFiles } from '../../checks/io/for-programs.ts';
+import { withoutLintIgnored } from '../programs/lint-ignores.ts';
 import { type Check, literalClaim, formatCount, inDirectory, openProbe, type Probe, formatDuration, buildTask } from '../programs/probe.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { isSource, isTypeOnlyCheck } from '../programs/sources.ts';
 import { type Mutant, generateMutants, sedScript } from './operators.ts';
 import { wilsonInterval, drawSample, hashSeed } from './sample.ts';
 import { listingNote } from './listing-note.ts';
-import { type MutantOutcome, supportsCoverage, MutantRunner } from './trial.ts';
+import { type MutantOutcome, supportsCoverage, MutantRunner } from './mutant-runner.ts';
 
 /** Large enough for a confidence interval that distinguishes 70 % from 95 %. */
 const SAMPLE = 30;

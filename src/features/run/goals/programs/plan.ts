@@ -1,6 +1,6 @@
 /** Builders with defaults for the parts of a goal's plan: the probes that find work and the agents that do it. */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { GoalPlan } from '../../goal-types.ts';
+import type { GoalPlan } from '../engine/goal-types.ts';
 
 export const EMPTY_PLAN: GoalPlan = { probes: [], agents: [], checks: [], services: [], notes: [] };
 

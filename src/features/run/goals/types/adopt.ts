@@ -1,13 +1,13 @@
 /**
  * Selects which proposed type annotations to keep in a file. It writes them all, drops those that cause new compiler errors or
- * fail the validation rules in truth.ts, and repeats until the program has no new errors. All agents of the types goals go
+ * fail the validation rules in type-validation.ts, and repeats until the program has no new errors. All agents of the types goals go
  * through this step.
  */
 import type { Compiler, Diagnosis, CompilerError } from './compiler.ts';
 import { codeOffset, listFunctions } from './functions.ts';
 import { withTypes, type Proposal } from './annotate.ts';
 import type { FileRecording } from './record.ts';
-import { validateNewTypes } from './truth.ts';
+import { validateNewTypes } from './type-validation.ts';
 
 export interface AdoptionResult {
   readonly text: string;

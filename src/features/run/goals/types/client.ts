@@ -4,7 +4,7 @@
  */
 import { connect } from 'node:net';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
-import type { CompilerResponses, CompilerRequest } from './answers.ts';
+import type { CompilerResponses, CompilerRequest } from './compiler-requests.ts';
 
 /** The service handles one request at a time, so one for a large package can queue this long. A cold compile takes about 20 s. */
 const RESPONSE_MS_MAX = 60_000;
@@ -16,7 +16,7 @@ export async function queryCompiler<Q extends CompilerRequest>(
 ): Promise<CompilerResponses[Q['op']]> {
   const response = socket === undefined || socket === '' ? null : await requestOverSocket(socket, request);
   if (response !== null) return response as CompilerResponses[Q['op']];
-  const { handleRequest } = await import('./answers.ts');
+  const { handleRequest } = await import('./compiler-requests.ts');
   return handleRequest(request);
 }
 

@@ -3,7 +3,7 @@
  * under strict checking. `type-errors` fixes the errors that the repository's own compiler options report.
  */
 import { fileURLToPath } from 'node:url';
-import type { Goal, GoalPlan, GoalScene } from '../../goal-types.ts';
+import type { Goal, GoalPlan, GoalScene } from '../engine/goal-types.ts';
 
 const programPath = (name: string): string => fileURLToPath(new URL(`./${name}${import.meta.url.slice(-3)}`, import.meta.url));
 /** Maps agent names to their programs for each mode. An agent belongs to one goal, so each goal needs its own names. */

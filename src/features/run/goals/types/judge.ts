@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readPackageScope, type TaskInput } from './agent.ts';
+import { readPackageScope, type TaskInput } from './annotation-agent.ts';
 import { queryCompiler } from './client.ts';
 import { newLintMessages } from './linter.ts';
 

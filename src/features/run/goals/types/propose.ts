@@ -10,8 +10,8 @@ import { relativeImport } from './imports.ts';
 import { listClasses, listFunctions, valueParameters, type FunctionNode } from './functions.ts';
 import type { FileRecording } from './record.ts';
 import { shapeToType, type ClassName } from './shapes.ts';
-import { readDeclaredTypes } from './shipped.ts';
-import { parameterShape, collectAnnotations } from './truth.ts';
+import { readDeclaredTypes } from './declared-types.ts';
+import { parameterShape, collectAnnotations } from './type-validation.ts';
 
 /** Error codes for a parameter with an implicit `any` type. */
 const UNTYPED_PARAMETER = new Set([7006, 7019, 7051]);

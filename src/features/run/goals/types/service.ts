@@ -5,7 +5,7 @@
  */
 import { createServer, type Socket } from 'node:net';
 import { LineFramer } from '../../../../runtime/embedded/line-framer.ts';
-import { handleRequest, type CompilerRequest } from './answers.ts';
+import { handleRequest, type CompilerRequest } from './compiler-requests.ts';
 
 /** A request contains file names but not their text, so even a large package stays far below this. */
 const REQUEST_BYTES_MAX = 4 * 1024 * 1024;

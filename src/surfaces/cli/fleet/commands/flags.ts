@@ -1,5 +1,5 @@
 /** `skein flags`: lists, sets and resets the feature flags of a running fleet. */
-import { createFleetClient } from '../../../../features/fleet/client.ts';
+import { createFleetClient } from '../../../../features/fleet/client/connect.ts';
 import type { FlagStatus } from '../../../../features/fleet/index.ts';
 import { failure } from '../../../../platform/problem.ts';
 import { DECIMAL } from '../../../shared/flag-types.ts';

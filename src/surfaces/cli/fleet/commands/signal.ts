@@ -1,6 +1,6 @@
 /** `skein signal`: answers a `ctx.waitForSignal` in a running fleet, or shows what a message waits for. */
 import { randomUUID } from 'node:crypto';
-import type { SignalState } from '../../../../features/fleet/wire.ts';
+import type { SignalState } from '../../../../features/fleet/client/wire.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Outcome } from '../../../../platform/index.ts';
 import { refuse } from '../../../../platform/problem.ts';
-import { InputTracker, type InputCounts } from './accounts.ts';
+import { InputTracker, type InputCounts } from './input-tracker.ts';
 import { FleetProcess, ProcessGone } from './fleet-process.ts';
 import type { Sample } from './growth.ts';
 import type { Reading, SoakTarget } from './messages.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { InputTracker } from './accounts.ts';
+import { InputTracker } from './input-tracker.ts';
 import { judgeGrowth } from './growth.ts';
 
 const STEADY = { restarts: 0, heapBytes: 50e6, handles: 40, backlog: 0, running: 0, suspended: 0 };

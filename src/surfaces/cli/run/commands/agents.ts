@@ -1,6 +1,6 @@
 /** `skein agents`: lists the coding agents with their capabilities and reputation, explains an agent's score, or resets it. */
-import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/reputation/score.ts';
-import type { AgentProfile } from '../../../../features/run/reputation/types.ts';
+import { HALF_LIFE_DAYS, WEIGHTS } from '../../../../features/run/history/reputation/score.ts';
+import type { AgentProfile } from '../../../../features/run/history/reputation/types.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';

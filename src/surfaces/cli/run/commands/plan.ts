@@ -5,7 +5,7 @@
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';
-import { estimateLines, estimateRun } from '../rehearsal.ts';
+import { estimateLines, estimateRun } from '../estimate.ts';
 import { prepareRunFromFlags } from '../request.ts';
 import { planDocument } from '../../../shared/summary.ts';
 import { type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';

@@ -4,7 +4,7 @@ import type { Problem } from '../../../../platform/index.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareRunFromFlags } from '../request.ts';
-import { failUnprepared, failWithEstimate } from '../rehearsal.ts';
+import { failUnprepared, failWithEstimate } from '../estimate.ts';
 import { superviseRun, createRunDisplay } from '../supervise.ts';
 import { type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { plural } from '../../../shared/terminal.ts';

@@ -8,7 +8,7 @@ import {
   type Skill,
   SKILLS_DIRECTORY,
   skillSite,
-} from '../../../../features/run/skills/proposals.ts';
+} from '../../../../features/run/history/skills/proposals.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';

@@ -1,7 +1,7 @@
 /** Buttons that change something: the role they need, a confirmation, and their pending and failed states. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Problem, toProblem } from '../api.ts';
-import type { Content, View } from '../figures.ts';
+import type { Content, View } from '../format.ts';
 import { type Role, useMissingRoleReason } from '../session.ts';
 import { refreshAll } from '../sources.ts';
 import { Dialog, overlay, toast } from './dialog.tsx';

@@ -3,7 +3,7 @@
  * hide text.
  */
 import Anser from 'anser';
-import { type View, escapeInvisible } from '../figures.ts';
+import { type View, escapeInvisible } from '../format.ts';
 import './code-colors.css';
 
 const HUES = ['', 'red', 'green', 'yellow', 'blue', 'magenta', 'cyan', ''];

@@ -1,6 +1,6 @@
 /** Modal dialogs and toast notifications. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { Content, Tone, View } from '../figures.ts';
+import type { Content, Tone, View } from '../format.ts';
 import { Store, useStore } from '../store.ts';
 
 const TOAST_MS = 8000;

@@ -2,7 +2,7 @@
  * Shows text or JSON that a person is asked to approve. Nothing is folded or clipped, and every invisible character is marked.
  */
 import { INVISIBLE } from '../../../../core/structures/invisible-text.ts';
-import { type Content, plural, type View } from '../figures.ts';
+import { type Content, plural, type View } from '../format.ts';
 import { Notice } from './layout.tsx';
 import './values.css';
 

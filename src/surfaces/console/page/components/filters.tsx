@@ -1,6 +1,6 @@
 /** A search box and a drop-down list whose values are stored in the query parameters of the current view. */
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { View } from '../figures.ts';
+import type { View } from '../format.ts';
 import { linkHere, navigate, setQuery, useQuery } from '../router.ts';
 
 /** Applies its text on Enter and when it is cleared. The shortcut `/` focuses the first search box. */

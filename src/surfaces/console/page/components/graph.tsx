@@ -1,6 +1,6 @@
 /** A directed graph in columns, from left to right. Edges that close a cycle are dashed. */
 import { useMemo } from 'preact/hooks';
-import { type Content, type Tone, type View, formatInteger } from '../figures.ts';
+import { type Content, type Tone, type View, formatInteger } from '../format.ts';
 import { layOut, type Point } from './graph-layout.ts';
 import './graph.css';
 

@@ -1,6 +1,6 @@
 /** A button for actions that stop work: it acts only after being held, with the pointer, Enter or Space. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Content, View } from '../figures.ts';
+import type { Content, View } from '../format.ts';
 
 const HOLD_MS = 800;
 

@@ -1,5 +1,5 @@
 /** The console's line icons, as SVG paths on a 20 by 20 grid. */
-import type { View } from '../figures.ts';
+import type { View } from '../format.ts';
 
 const PATHS = {
   inbox: 'M2.5 11 5 4h10l2.5 7v5h-15zM2.5 11H7l1 2h4l1-2h4.5',

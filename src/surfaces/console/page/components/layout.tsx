@@ -1,6 +1,6 @@
 /** The static parts of a view: its header, figures, panels, tabs and labels. */
 import { useLayoutEffect } from 'preact/hooks';
-import type { Content, Tone, View } from '../figures.ts';
+import type { Content, Tone, View } from '../format.ts';
 import { linkHere, useQuery } from '../router.ts';
 
 export interface PageHeaderProps {

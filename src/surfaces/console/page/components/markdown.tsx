@@ -4,7 +4,7 @@
  */
 import { type Node, Parser } from 'commonmark';
 import { useMemo } from 'preact/hooks';
-import { type Content, type View, escapeInvisible } from '../figures.ts';
+import { type Content, type View, escapeInvisible } from '../format.ts';
 import { Ansi } from './ansi.tsx';
 import { useHighlighter } from './highlight.ts';
 import './markdown.css';

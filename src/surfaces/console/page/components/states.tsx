@@ -1,6 +1,6 @@
 /** The loading, empty, error and disconnected states of a resource. */
 import type { Problem } from '../api.ts';
-import type { Content, View } from '../figures.ts';
+import type { Content, View } from '../format.ts';
 import type { Resource } from '../resources.ts';
 
 export interface LoadProps<T> {

@@ -1,6 +1,6 @@
 /** Tables and paging. `j`, `k` and the arrow keys move between rows, and Enter opens one. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { type Content, type View, formatInteger } from '../figures.ts';
+import { type Content, type View, formatInteger } from '../format.ts';
 import type { Paged } from '../resources.ts';
 import { navigate } from '../router.ts';
 import { Load } from './states.tsx';

@@ -1,6 +1,6 @@
 /** A small chart of values in equal intervals. The pointer or the arrow keys choose an interval, whose values replace the totals. */
 import { useState } from 'preact/hooks';
-import type { Tone, View } from '../figures.ts';
+import type { Tone, View } from '../format.ts';
 import './time-chart.css';
 
 export interface TimeChartProps<T> {

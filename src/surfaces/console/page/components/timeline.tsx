@@ -4,7 +4,7 @@
  */
 import { useEffect, useState } from 'preact/hooks';
 import { formatDuration } from '../../../../core/kernel/duration.ts';
-import { type Tone, type View, formatInteger } from '../figures.ts';
+import { type Tone, type View, formatInteger } from '../format.ts';
 import { timeScale } from './time-scale.ts';
 import './timeline.css';
 

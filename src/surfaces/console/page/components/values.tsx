@@ -1,6 +1,6 @@
 /** Components that display values of any size from users and agents: JSON, plain text and times. */
 import { useState } from 'preact/hooks';
-import { plural, type View, escapeInvisible, formatInteger } from '../figures.ts';
+import { plural, type View, escapeInvisible, formatInteger } from '../format.ts';
 import { Store, useStore } from '../store.ts';
 import { toast } from './dialog.tsx';
 import './values.css';

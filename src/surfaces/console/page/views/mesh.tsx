@@ -9,7 +9,7 @@ import { act, CommandReplyNotice } from '../act.tsx';
 import { ArrivalChart, DispatchChart } from '../charts.tsx';
 import { isDark } from '../color-scheme.ts';
 import type { BootData } from '../cells.ts';
-import type { CommandReply, Mesh } from '../data.ts';
+import type { CommandReply, Mesh } from '../mesh-types.ts';
 import { decodeCells, MeshMap } from '../map.tsx';
 import { useStore } from '../store.ts';
 import {

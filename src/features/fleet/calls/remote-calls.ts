@@ -1,0 +1,62 @@
+/**
+ * Implements `ctx.call` for a contract that no agent of the fleet offers. The handler calls the system agent `skein-call`
+ * instead, and is suspended like any other caller, while that agent forwards the request to a shard or another fleet.
+ */
+import { type Contract, type DataOf, defineContract, isContract, Type } from '../../../core/protocol/index.ts';
+import { CALL_AGENT } from '../../flow/core/plan.ts';
+import { agent } from '../../flow/open.ts';
+import type { Agent, AgentContext } from '../../flow/index.ts';
+import { type Caller, callerFromContext } from '../memory/context-methods.ts';
+
+/** How long a shard may take to answer. */
+export const REMOTE_CALL_MS: number = 24 * 3_600_000;
+
+/** The shards outside a fleet. An error is retried with the same key unless it is a `NonRetryableError`. */
+export interface RemoteCalls {
+  /** `by` is the shard that answered. */
+  call(type: string, data: unknown, caller: Caller): Promise<{ readonly result: unknown; readonly by: string }>;
+}
+
+const RemoteCall: Contract<{ caller: string; type: string; data: unknown }> = defineContract(
+  'skein.intent.call.v1',
+  Type.Object({ caller: Type.String(), type: Type.String(), data: Type.Unknown() }),
+);
+
+export function callMethods(
+  offered: ReadonlySet<string>,
+  ctx: AgentContext,
+  address: string,
+): Pick<AgentContext, 'call' | 'callAll'> {
+  const { call, callAll } = ctx;
+  const isRemote = (contract: unknown): boolean => isContract(contract) && !offered.has(contract.type);
+  const wrap = ({ type, parse }: Contract, data: unknown): DataOf<typeof RemoteCall> => ({
+    caller: address,
+    type,
+    data: parse(data, `the request for ${type}`),
+  });
+  const unwrap = ({ type, result }: Contract, value: unknown): never =>
+    (result === null ? value : result.parse(value, `the result of ${type}`)) as never;
+  return {
+    call: async (contract, data) =>
+      isRemote(contract) ? unwrap(contract, await call(RemoteCall, wrap(contract, data))) : call(contract, data),
+    async callAll(contract, requests, options) {
+      if (!isRemote(contract) || !Array.isArray(requests)) return callAll(contract, requests, options);
+      const results = await callAll(
+        RemoteCall,
+        requests.map((data) => wrap(contract, data)),
+        options,
+      );
+      return results.map((value) => unwrap(contract, value));
+    },
+  };
+}
+
+export function callAgent(remote: RemoteCalls): Agent {
+  // Allow many attempts, because each restart of the fleet during a call uses one.
+  const options = { offers: [RemoteCall], concurrency: 64, timeoutMs: REMOTE_CALL_MS + 60_000, maxAttempts: 100 } as const;
+  return agent(CALL_AGENT, options, async ({ caller, type, data }, ctx) => {
+    const { result, by } = await remote.call(type, data, callerFromContext(ctx, caller));
+    await ctx.step(`call ${type}`, () => ({ by }), { ledger: true });
+    return result;
+  });
+}

@@ -1,0 +1,167 @@
+/** Answers the requests of `connectFleet` and the CLI on a fleet's command socket. */
+import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
+import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
+import type { MessageAccess } from '../../flow/message-access.ts';
+import { decodeValue } from '../../flow/values.ts';
+import { listContracts } from '../catalog/contract-list.ts';
+import { REQUEST_ENDED } from './abort.ts';
+import type { SendWithChosenId } from '../backlog/send.ts';
+import { answerFlags } from '../flags/control.ts';
+import type { FlagStore } from '../flags/store.ts';
+import type { MeshService } from '../mesh/service.ts';
+import { AccessServer } from './remote-access.ts';
+import { endedResults, resolveMessageId } from './results.ts';
+import { socketRequest } from './socket-request.ts';
+import type { OutputLog } from '../subscriptions.ts';
+import type { FleetDefinition } from '../types.ts';
+import { Jobs } from '../users/jobs.ts';
+import type { ServedUsers } from '../users/methods.ts';
+import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
+
+// A slower request is answered with `pending`, well before the client times out, and the client repeats it.
+const ANSWER_MS = 2_000;
+const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page always has at least one
+
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
+  signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
+  cancel(id: string, by: OnBehalf): Promise<boolean>;
+  readonly access: MessageAccess;
+  readonly sendAfterBacklog: SendWithChosenId;
+}
+
+export class CommandServer {
+  readonly #definition: FleetDefinition;
+  readonly #directory: string;
+  readonly #flow: Promise<ServedFlow>;
+  readonly #messages: Promise<AccessServer>;
+  readonly #log: OutputLog;
+  readonly #mesh: MeshService;
+  readonly #flags: FlagStore;
+  readonly #jobs = new Jobs();
+  readonly #node: Pick<FleetSummary, 'node'>;
+  /** Sends that are waiting for room in a queue, by token. A repeated request joins the first instead of queueing behind it. */
+  readonly #sending = new Map<string, Promise<unknown>>();
+
+  constructor(
+    definition: FleetDefinition,
+    directory: string,
+    flow: Promise<ServedFlow>,
+    log: OutputLog,
+    mesh: MeshService,
+    flags: FlagStore,
+    node?: string,
+  ) {
+    this.#flags = flags;
+    this.#mesh = mesh;
+    this.#node = node === undefined ? {} : { node };
+    this.#definition = definition;
+    this.#directory = directory;
+    this.#flow = flow;
+    this.#messages = flow.then(({ access }) => new AccessServer(access));
+    this.#log = log;
+  }
+
+  async answer(request: ControlRequest): Promise<ControlAnswer> {
+    const late = Promise.withResolvers<FleetAnswer>();
+    const ended = new AbortController();
+    const timer = setTimeout(() => late.resolve({ pending: true }), ANSWER_MS);
+    const work = async (): Promise<FleetAnswer> => {
+      const fleetRequest = (await socketRequest(this.#directory, request)) as FleetRequest;
+      return { value: (await this.#perform(fleetRequest, ended.signal)) ?? null };
+    };
+    const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), late.promise]);
+    clearTimeout(timer);
+    ended.abort(REQUEST_ENDED);
+    return { ok: true, ...answer };
+  }
+
+  async #perform(request: FleetRequest, signal: AbortSignal): Promise<unknown> {
+    const [flow, log] = [await this.#flow, this.#log];
+    switch (request.op) {
+      case 'describe':
+        return this.#summary();
+      case 'message':
+        return (await this.#messages).answer(request);
+      case 'contracts':
+        return listContracts(this.#definition);
+      case 'results':
+        return endedResults(flow, request.ids, request.wait);
+      case 'status':
+        return flow.status();
+      case 'approvals':
+        return (await flow.approvals()).map(({ id, reason, correlation }) => ({ id, reason, correlation }));
+      case 'send':
+        return this.#send(flow, request);
+      case 'result':
+        return flow.result(request.id, { signal });
+      case 'signal':
+        return flow.signal(
+          request.id,
+          request.name,
+          request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
+          request.token,
+          request,
+        );
+      case 'signals':
+        return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await resolveMessageId(flow.access, request.id) });
+      case 'cancel':
+        return flow.cancel(request.id, request);
+      case 'forget-user':
+        return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
+      case 'export-user':
+        return this.#jobs.answer(request, () => flow.exportUser(request.user));
+      case 'start':
+        return log.start(request.name, request.from);
+      case 'read':
+        return limitPageSize(await log.read(request.after, request.wait));
+      case 'acknowledge':
+        return log.acknowledge(request.name, request.number);
+      case 'flags':
+      case 'flag':
+        return answerFlags(this.#definition.flags, this.#flags, request);
+      case 'mesh':
+      case 'gather':
+        return this.#mesh.answer(request);
+      default:
+        throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+    }
+  }
+
+  #summary(): FleetSummary {
+    const { name, agents, inputs, offers, outputs } = this.#definition;
+    const accepts = [...new Set([...inputs, ...offers].map(({ type }) => type))];
+    const actions = [...new Set(agents.flatMap(({ plan }) => plan.actions ?? []).map(({ type }) => type))];
+    return { name, pid: process.pid, ...this.#node, accepts, actions, outputs: outputs.map(({ type }) => type) };
+  }
+
+  #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<unknown> {
+    const send = (): Promise<unknown> =>
+      afterBacklog === true ? flow.sendAfterBacklog(message) : this.#sendNow(flow, message, token);
+    const sending = this.#sending.get(token) ?? send().finally(() => this.#sending.delete(token));
+    this.#sending.set(token, sending);
+    return sending;
+  }
+
+  #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
+    // An empty `traceparent` keeps the message out of this process's active span, which is not the client's.
+    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request;
+    const { name, inputs, offers } = this.#definition;
+    const contract = [...inputs, ...offers].find((one) => one.type === type);
+    if (contract === undefined)
+      throw new InvalidOptionError(
+        `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,
+      );
+    const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
+    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
+    const how = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
+    return flow.send(contract, data, how);
+  }
+}
+
+function limitPageSize(page: readonly FlowOutput[]): readonly FlowOutput[] {
+  let chars = 0;
+  const over = page.findIndex((output) => (chars += JSON.stringify(output).length) > PAGE_CHARS);
+  return over === -1 ? page : page.slice(0, Math.max(1, over));
+}

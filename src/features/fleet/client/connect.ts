@@ -1,0 +1,197 @@
+/** A client for a fleet that runs in another process. */
+import { randomUUID } from 'node:crypto';
+import {
+  checkArgument,
+  checkOptions,
+  copyJson,
+  InvalidOptionError,
+  is,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../../core/kernel/index.ts';
+import { aContract, type Contract, isContract } from '../../../core/protocol/index.ts';
+import type { FlowStatus } from '../../flow/core/index.ts';
+import type { ApprovalRequest } from '../../flow/approval-store.ts';
+import type { MessageId, Receipt, ResultOptions } from '../../flow/flow.ts';
+import { warnOfConflict } from '../../flow/key-conflict.ts';
+import { type MessageMethods, messageMethods } from '../../flow/message-methods.ts';
+import { acceptSendOptions, aMessageId, type SendOptions, toSendOptions } from '../../flow/send-options.ts';
+import { encodeValue } from '../../flow/values.ts';
+import type { ClientReceipt, QueueingConnection } from '../backlog/client.ts';
+import { CLUSTER_RULES, type ClusterOptions } from '../cluster/options.ts';
+import { connectInHome, type FleetConnection } from './connection.ts';
+import { type FlagControl, flagControl } from '../flags/control.ts';
+import { type MeshClient, meshFromTransport } from '../mesh/api.ts';
+import { gatherThrough } from '../mesh/gather-client.ts';
+import type { FleetMesh } from '../mesh/types.ts';
+import { aFleetName, stateDirectory } from '../names.ts';
+import { remoteAccess } from './remote-access.ts';
+import { subscribe, type SubscribeOptions, type Subscriber } from '../subscriptions.ts';
+import { remoteUsers } from '../users/methods.ts';
+import type { UserMethods } from '../users/types.ts';
+import type { FleetSummary, SendRequest } from './wire.ts';
+
+const RECONNECT_MS = 30_000;
+
+/** The options of `connectFleet`. Use `store` and `nats` to reach a cluster from a machine that runs none of its nodes. */
+export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 'security'> {
+  /** The fleet's state directory. Default: `SKEIN_HOME`, else the nearest `.skein` upwards. */
+  readonly home?: string;
+  /** The fleet's name. Default: the only fleet that is running. */
+  readonly name?: string;
+  /** How long to wait for the fleet to start or to come back, in milliseconds. Default: 30,000. */
+  readonly timeoutMs?: number;
+  /** Connects without a running fleet. While that is down, `send` stores the message for it and resolves with `queued`. Requires `name`. Default: false. */
+  readonly queueWhenDown?: boolean;
+}
+
+/** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
+export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
+  /** The fleet's name. */
+  readonly name: string;
+  /** The fleet's members: coordinated actions and scatter-gather. */
+  readonly mesh: FleetMesh;
+  /** Sends a message and resolves once it is durable. A repeated idempotency `key` returns the id of the first message, with `conflict` if that had different data. */
+  send<T, R, I = never>(
+    contract: Contract<T, R, I>,
+    data: NoInfer<T | I>,
+    key?: string | SendOptions,
+  ): Promise<Receipt<R> & { readonly queued?: true }>;
+  /**
+   * Sends a request to the agent that offers the contract, and resolves with its result. While the fleet is down it waits, even
+   * with `queueWhenDown`.
+   */
+  call<T, R, I = never>(contract: Contract<T, R, I>, data: NoInfer<T | I>, key?: string | SendOptions): Promise<R>;
+  /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
+  result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
+  /** Delivers a signal to the handler of a message. False if the message has ended or is unknown. A repeated idempotency `key` is ignored. */
+  signal<T, I = never>(
+    id: string,
+    signal: Contract<T, unknown, I> | string,
+    data: NoInfer<T | I>,
+    key?: string,
+  ): Promise<boolean>;
+  /** Delivers a signal that has a name but no contract. */
+  signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
+  /** Cancels a message. False if it has ended or is unknown. */
+  cancel(id: string): Promise<boolean>;
+  /** The messages that wait for approval. */
+  approvals(): Promise<readonly ApprovalRequest[]>;
+  /** Queue lengths, counts and latencies for each agent. */
+  status(): Promise<FlowStatus>;
+  /**
+   * Calls `subscriber` for each output after a stored cursor, in order and at least once. Resolves when `signal` is aborted. If
+   * `subscriber` throws, rejects with its error and leaves the cursor before that output.
+   */
+  subscribe<C extends Contract>(options: SubscribeOptions<C>, subscriber: Subscriber<C>): Promise<void>;
+}
+
+/**
+ * Connects to a fleet that `skein up` or another program runs on this machine, as the same user, or with `store` to a cluster.
+ *
+ * @throws SkeinError with the code `not-running` if the fleet does not answer within `timeoutMs`.
+ * @example
+ * const support = await connectFleet({ name: 'support' });
+ * const { amount } = await support.call(Quote, { text: 'broken kettle' });
+ */
+export async function connectFleet(options: ConnectOptions = {}): Promise<FleetClient> {
+  const rules = { store: CLUSTER_RULES.store, nats: CLUSTER_RULES.nats, security: CLUSTER_RULES.security };
+  checkOptions<ConnectOptions>('connectFleet', options, {
+    home: is.path,
+    name: aFleetName,
+    timeoutMs: is.number(0),
+    queueWhenDown: is.boolean,
+    ...rules,
+  });
+  const { name, store, nats, security, timeoutMs = RECONNECT_MS } = options;
+  if (store === undefined && nats !== undefined) throw new InvalidOptionError('connectFleet: nats requires store');
+  if (store === undefined && security !== undefined) throw new InvalidOptionError('connectFleet: security requires store');
+  const home = stateDirectory('connectFleet', options.home);
+  if (options.queueWhenDown === true) {
+    if (name === undefined) throw new InvalidOptionError('connectFleet: queueWhenDown requires name');
+    const { connectQueueing } = await import('../backlog/client.ts');
+    const queueing = await connectQueueing({ store, nats, security, fleet: name, home }, timeoutMs);
+    return createFleetClient(queueing.connection, home, queueing);
+  }
+  if (store === undefined) return createFleetClient(await connectInHome(home, name, timeoutMs, timeoutMs), home);
+  const { connectToNodes } = await import('../cluster/fleet-connection.ts');
+  return createFleetClient((await connectToNodes({ store, nats, security, fleet: name, home }, timeoutMs, timeoutMs)).connection, home);
+}
+
+export function createMeshClient(connection: FleetConnection): MeshClient {
+  return meshFromTransport((request, signal) => connection.request(request, signal), gatherThrough(connection));
+}
+
+/** Builds the client API on a connection. Approvals are signed with the key in the state directory `home`. */
+export function createFleetClient(connection: FleetConnection, home: string | null = null, queueing?: QueueingConnection): FleetClient {
+  const access = remoteAccess((request) => connection.request(request));
+  const send = async (
+    contract: Contract,
+    given: unknown,
+    callOptions: string | SendOptions | undefined,
+    mayQueue: boolean,
+  ): Promise<ClientReceipt> => {
+    checkArgument('send', 'contract', contract, aContract);
+    const { key, trace, options } = acceptSendOptions(callOptions);
+    const [{ type }, data] = [contract, copyJson(given, contract.type)];
+    const request: SendRequest = { op: 'send', type, data, key, token: randomUUID(), ...trace, ...toSendOptions(options) };
+    const receipt = await (queueing?.send(request, { field: idempotencyField(contract, data), mayQueue }) ??
+      connection.request<Receipt>(request));
+    if (receipt.conflict === true) warnOfConflict(type, receipt.id);
+    return receipt;
+  };
+  const client: FleetClient = {
+    name: connection.fleet.name,
+    mesh: createMeshClient(connection),
+    ...flagControl((request) => connection.request(request)),
+    ...messageMethods(access, async (file) => (await import('../../flow/signer.ts')).openSigner(file, home)),
+    ...remoteUsers((request) => connection.request(request)),
+    approvals: () => access.approvals(null),
+    send: (contract, data, callOptions) => send(contract, data, callOptions, true) as never,
+    call: async (contract, data, callOptions) => client.result<never>((await send(contract, data, callOptions, false)).id),
+    async result(id, callOptions = {}) {
+      checkArgument('result', 'id', id, aMessageId);
+      const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
+      checkOptions('result', callOptions, { timeoutMs: is.integer(0, TIMER_MS_MAX), signal: aSignal });
+      const deadline = callOptions.timeoutMs === undefined ? undefined : AbortSignal.timeout(callOptions.timeoutMs);
+      const signal = AbortSignal.any([callOptions.signal, deadline].filter((one) => one !== undefined));
+      return connection.request<never>({ op: 'result', id }, signal).catch((error: unknown) => {
+        throw error === deadline?.reason ? new TimeoutError(`message ${id} has not ended within ${callOptions.timeoutMs} ms`) : error;
+      });
+    },
+    async signal(id: string, signal: Contract | string, data?: unknown, key: string = randomUUID()) {
+      checkArgument('signal', 'key', key, is.string);
+      checkArgument('signal', 'id', id, aMessageId);
+      checkArgument(
+        'signal',
+        'signal',
+        signal,
+        is.rule('a name or a contract', (one) => typeof one === 'string' || isContract(one)),
+      );
+      const sent =
+        typeof signal === 'string'
+          ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
+          : { name: signal.type, data: signal.parse(data) };
+      return connection.request<boolean>({ op: 'signal', id, ...sent, token: key });
+    },
+    async cancel(id) {
+      checkArgument('cancel', 'id', id, aMessageId);
+      return connection.request({ op: 'cancel', id });
+    },
+    status: () => connection.request({ op: 'status' }),
+    async subscribe(callOptions, subscriber) {
+      const { outputs } = queueing === undefined ? connection.fleet : await connection.request<FleetSummary>({ op: 'describe' });
+      return subscribe(connection.outputLog(outputs), callOptions, subscriber);
+    },
+  };
+  return client;
+}
+
+/**
+ * Returns the value of the contract's idempotency field, if it has one. Also validates the data, because the fleet may be down
+ * and unable to reject it.
+ */
+function idempotencyField(contract: Contract, data: unknown): unknown {
+  const value = contract.parse(data) as Readonly<Record<string, unknown>>;
+  return contract.idempotency === 'id' ? undefined : value[contract.idempotency];
+}

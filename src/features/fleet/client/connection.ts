@@ -1,0 +1,151 @@
+/**
+ * Sends requests to a fleet in another process. It finds the fleet's command socket in a state directory (`home`), and retries a
+ * request while the fleet reloads or restarts.
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ClosedError, InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
+import { unlessAborted } from './abort.ts';
+import { readRecord, recordPath, recordPaths } from '../cluster/node-record.ts';
+import { partitionDirectory } from '../names.ts';
+import { askSocket } from './socket-request.ts';
+import type { OutputLog } from '../subscriptions.ts';
+import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
+
+const RETRY_MS = 100;
+const EXCHANGES_MAX = 8; // concurrent requests of each kind; the socket serves 64 connections in total
+
+/** Sends one request and returns its answer. If no fleet answered, it returns the reason as a string. */
+export type Exchange = (request: FleetRequest) => Promise<FleetAnswer | string>;
+
+/** Connects to the fleet, or to the node of a cluster, that runs in `home`. */
+export async function connectInHome(
+  home: string,
+  name: string | undefined,
+  waitMs: number,
+  reconnectMs: number,
+): Promise<FleetConnection> {
+  const fleet = await findFleet(home, name, waitMs);
+  const store = fleet.node === undefined ? embeddedStore(home, fleet.name) : recordPath(home, fleet.name);
+  return new FleetConnection(fleet, (request) => exchange(store, request), reconnectMs);
+}
+
+/** Creates an `Exchange` for a fleet that may not be running yet. It locates the socket anew for each request. */
+export function exchangeInHome(home: string, name: string): Exchange {
+  return (request) => exchange(readRecord(home, name) === null ? embeddedStore(home, name) : recordPath(home, name), request);
+}
+
+/** Waits up to `waitMs` for a running fleet. Without a name, exactly one must be running. */
+export async function findFleet(home: string, name: string | undefined, waitMs: number): Promise<FleetSummary> {
+  const hosts = join(home, 'hosts');
+  for (const until = Date.now() + waitMs; ; await sleep(RETRY_MS)) {
+    const all = existsSync(hosts) ? readdirSync(hosts).map((id) => join(hosts, id, 'store.db')) : [];
+    const stores = name === undefined ? [...all, ...recordPaths(home)] : [embeddedStore(home, name), recordPath(home, name)];
+    const answers = await Promise.all(stores.map((store) => exchange(store, { op: 'describe' })));
+    const running = answers.flatMap((one) => (typeof one !== 'string' && 'value' in one ? [one.value as FleetSummary] : []));
+    if (running.length === 1) return running[0]!;
+    if (running.length > 1) {
+      const names = running.map((one) => one.name).toSorted();
+      throw new InvalidOptionError(`${names.length} fleets are running in ${home} (${names.join(', ')}): name one of them`);
+    }
+    if (Date.now() >= until)
+      throw new SkeinError(
+        'not-running',
+        `${name === undefined ? 'no fleet is' : `the fleet ${name} is not`} running in ${home}`,
+        {
+          retryable: true,
+        },
+      );
+  }
+}
+
+export class FleetConnection {
+  readonly fleet: FleetSummary;
+  readonly #exchange: Exchange;
+  readonly #reconnectMs: number;
+  /** Separate concurrency limits, so that long polls never block quick requests. */
+  readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots() };
+
+  constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number) {
+    this.fleet = fleet;
+    this.#exchange = send;
+    this.#reconnectMs = reconnectMs;
+  }
+
+  /**
+   * Sends a request. Rejects with the fleet's error, with the reason of `signal`, or with `ClosedError` if the fleet stays
+   * unreachable.
+   */
+  async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
+    const waits =
+      'wait' in request
+        ? request.wait
+        : ['result', 'read', 'act', 'forget-user', 'export-user'].includes('do' in request ? request.do : request.op);
+    const slots = 'poll' in request ? this.#slots.streams : waits ? this.#slots.waiting : this.#slots.quick;
+    for (let lastSeen = Date.now(); ;) {
+      signal?.throwIfAborted();
+      const answer = await unlessAborted(
+        slots.run(() => this.#exchange(request)),
+        signal,
+      );
+      if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
+        // The node's database is restarting or failing over.
+        if (Date.now() - lastSeen >= this.#reconnectMs) throw decodeError(answer.error);
+      } else if (typeof answer !== 'string') {
+        if ('value' in answer) return answer.value as T;
+        if ('error' in answer && answer.error.code !== 'closed') throw decodeError(answer.error);
+        lastSeen = Date.now();
+        if ('pending' in answer) continue;
+      }
+      if (Date.now() - lastSeen >= this.#reconnectMs) {
+        const why = this.fleet.node !== undefined && typeof answer === 'string' ? ` (${answer})` : '';
+        throw new ClosedError(
+          `the fleet ${this.fleet.name} has not answered for ${this.#reconnectMs} ms${why}: start it with skein up`,
+        );
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+
+  outputLog(types: readonly string[] = this.fleet.outputs): OutputLog {
+    return {
+      types,
+      start: (name, from) => this.request({ op: 'start', name, ...(from === undefined ? {} : { from }) }),
+      read: (after, wait, signal) =>
+        this.request<Awaited<ReturnType<OutputLog['read']>>>({ op: 'read', after, wait }, signal).catch((error: unknown) => {
+          if (signal?.aborted !== true) throw error;
+          return [];
+        }),
+      acknowledge: (name, number) => this.request({ op: 'acknowledge', name, number }),
+    };
+  }
+}
+
+function embeddedStore(home: string, fleet: string): string {
+  return join(partitionDirectory(home, fleet, 0), 'store.db');
+}
+
+async function exchange(store: string, request: FleetRequest): Promise<FleetAnswer | string> {
+  const answer = await askSocket(store, 'fleet', request);
+  if (typeof answer === 'string') return answer;
+  return answer.ok ? (answer as unknown as FleetAnswer) : answer.detail;
+}
+
+/** Runs at most `EXCHANGES_MAX` tasks at a time, in arrival order. */
+class Slots {
+  readonly #waiting: (() => void)[] = [];
+  #used = 0;
+
+  async run<T>(task: () => Promise<T>): Promise<T> {
+    if (this.#used < EXCHANGES_MAX) this.#used += 1;
+    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    try {
+      return await task();
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#used -= 1;
+      else next();
+    }
+  }
+}

@@ -1,0 +1,204 @@
+/** The client of a fleet's HTTP API, for any runtime that has `fetch`. It uses no API of Node. */
+import { copyJson } from '../../../core/kernel/copy.ts';
+import { InvalidOptionError, SkeinError, TimeoutError } from '../../../core/kernel/errors.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions } from '../../flow/index.ts';
+import { messageStream, type StreamEvent, type StreamOptions } from '../../flow/stream-events.ts';
+import { type Call, type ClientOptions, messageFailureError, Transport } from './http-transport.ts';
+import type { FleetDefinition } from '../types.ts';
+
+const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
+
+/** A contract's full type, such as `shop.intent.order.v1`, or its short name, `order`. */
+type ContractName<C extends Contract> = C['type'] | (C['type'] extends `${string}.${string}.${infer N}.v${number}` ? N : never);
+type Named<C extends Contract, N> = C extends unknown ? (N extends ContractName<C> ? C : never) : never;
+type Data<C> = C extends Contract<infer T, unknown, infer I> ? T | I : never;
+type Result<C> = C extends Contract<unknown, infer R> ? R : never;
+
+/** A message or tool call that waits for a person. */
+export interface PendingApproval {
+  /** For `approve` and `reject`. */
+  readonly id: string;
+  /** The id of the input message that led to it. */
+  readonly correlation: string;
+  /** Why it needs approval. */
+  readonly reason: string;
+  /** The type of its contract. */
+  readonly type: string;
+  /** Its data, unless that is large. */
+  readonly data?: unknown;
+}
+
+/**
+ * The client of a fleet that accepts the contracts `C`. Its methods are those of an open fleet, except that a contract is given by
+ * its name or type, and that a signal carries only JSON. It repeats requests safely, and needs no closing.
+ */
+export interface HttpClient<C extends Contract = Contract> extends Pick<MessageMethods, 'describe' | 'find' | 'stream'> {
+  /**
+   * Sends a message, and resolves once it is durable.
+   *
+   * @throws SkeinError with the code `idempotency-conflict` if an earlier message has its id or key, but different data.
+   */
+  send<N extends ContractName<C>>(
+    contract: N,
+    data: Data<Named<C, N>>,
+    key?: string | SendOptions,
+  ): Promise<{ readonly id: MessageId<Result<Named<C, N>>> }>;
+  /** `send` followed by `result`. */
+  call<N extends ContractName<C>>(contract: N, data: Data<Named<C, N>>, key?: string | SendOptions): Promise<Result<Named<C, N>>>;
+  /** Waits for the result of a message. Rejects with `MessageFailedError`, `CancelledError` or `TimeoutError`. */
+  result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
+  /** Delivers a signal, by its name or that of its contract. False if the message has ended or is unknown. Default `data`: `{}`. */
+  signal(id: string, name: string, data?: unknown, key?: string): Promise<boolean>;
+  /** Cancels a message. False if it has ended or is unknown. */
+  cancel(id: string): Promise<boolean>;
+  /** What waits for approval, oldest first. */
+  approvals(): Promise<readonly PendingApproval[]>;
+  /** Approves a pending request, in the name of the token's holder. */
+  approve(approvalId: string, options?: { readonly comment?: string }): Promise<void>;
+  /** Rejects a pending request, with a reason. */
+  reject(approvalId: string, options: { readonly comment: string }): Promise<void>;
+}
+
+interface Outcome {
+  readonly id: MessageId<never>;
+  readonly state: string;
+  readonly result: never;
+  readonly error?: { readonly message: string; readonly reason: string | null };
+}
+
+interface Page<T> {
+  readonly items: readonly T[];
+  readonly next: string | null;
+  readonly unreadable?: readonly string[];
+}
+
+/**
+ * Makes a client of the HTTP API that `skein up --listen` serves. It does no I/O before its first call. `F` is the type of the fleet's
+ * definition, which gives it the names, data and results of the contracts without importing their code.
+ *
+ * @example
+ * import type shop from './fleet.ts';
+ * const client = createClient<typeof shop>({ url: 'http://127.0.0.1:4100', fleet: 'shop', token });
+ * const total = await client.call('order', { sku: 'kettle' });
+ */
+export function createClient<F extends Pick<FleetDefinition, 'offers'> = FleetDefinition>(
+  options: ClientOptions,
+): HttpClient<F['offers'][number]>;
+export function createClient(options: ClientOptions): HttpClient {
+  checkClientOptions(options);
+  const http = new Transport(options);
+  const { fleet } = options;
+  const base = `/fleets/${segment(fleet)}`;
+  const messagePath = (id: string, rest = ''): string => `${base}/messages/${segment(id)}${rest}`;
+  const ifOpen = (call: Call): Promise<boolean> =>
+    http.json(call).then(
+      () => true,
+      (error: unknown) => (error instanceof SkeinError && error.code === 'not-open' ? false : Promise.reject(error)),
+    );
+  const decide = async (id: string, decision: string, body: object = {}): Promise<void> =>
+    void (await http.json({ path: `/approvals/${segment(id)}/${decision}`, body }));
+  async function* events<T>(id: string, { after, agent, signal }: StreamOptions): AsyncGenerator<StreamEvent<T>> {
+    for await (const event of http.events<StreamEvent<T>>({ path: messagePath(id, '/stream'), query: { after, agent }, signal })) {
+      yield event;
+      if (event.type === 'end') return;
+    }
+  }
+  const client: HttpClient = {
+    async send(contract, data, how = {}) {
+      const { key, traceparent, tracestate, at: time, ...others } = typeof how === 'string' ? ({ key: how } as SendOptions) : how;
+      // Unknown options are passed on, and the server rejects them.
+      const rest = copyJson({ ...others, at: time === undefined ? time : Number(time) }, 'the options of send') as object;
+      const body = { ...rest, contract, data: copyJson(data, contract), defaultKey: randomKey() };
+      const { id } = await http.json<Outcome>({
+        path: `${base}/messages`,
+        body,
+        headers: { ...keyHeader(key), traceparent, tracestate },
+      });
+      return { id };
+    },
+    call: async (contract, data, how) => client.result((await client.send(contract, data, how)).id),
+    async result(id, { timeoutMs = Infinity, signal } = {}) {
+      for (const deadline = Date.now() + timeoutMs; ;) {
+        const wait = Math.max(0, Math.min(WAIT_SECONDS, (deadline - Date.now()) / 1000));
+        // oxlint-disable-next-line no-await-in-loop -- a long poll
+        const { state, result, error } = await http.json<Outcome>({ path: messagePath(id, '/result'), query: { wait }, signal });
+        if (state === 'completed') return result;
+        if (error !== undefined) throw messageFailureError(state, error.message, error.reason);
+        if (!(Date.now() < deadline)) throw new TimeoutError(`message ${id} has not ended within ${timeoutMs} ms`);
+      }
+    },
+    signal: async (id, name, data = {}, key = randomKey()) =>
+      ifOpen({
+        path: messagePath(id, `/signals/${segment(name)}`),
+        body: { data: copyJson(data, `the signal ${name}`) },
+        headers: keyHeader(key),
+      }),
+    cancel: async (id) => ifOpen({ path: messagePath(id, '/cancel'), body: {} }),
+    describe: async (id) => http.json({ path: messagePath(id) }),
+    async find({ attributes, ...query }) {
+      // An attribute that is `undefined` by mistake must not widen the search, so it is sent as null, which the server rejects.
+      const json = JSON.stringify(attributes, (_, value: unknown) => value ?? null);
+      const { items, next } = await http.json<Page<MessageInfo>>({
+        path: `${base}/search`,
+        query: { ...query, attributes: json },
+      });
+      return { messages: items, next };
+    },
+    stream: (id, how = {}) =>
+      messageStream(
+        () => events(id, how),
+        ({ state, error = '' }) => messageFailureError(state, error),
+      ),
+    async approvals() {
+      const all: PendingApproval[] = [];
+      for (let cursor: string | undefined; ;) {
+        // oxlint-disable-next-line no-await-in-loop -- page by page
+        const {
+          items,
+          next,
+          unreadable = [],
+        } = await http.json<Page<PendingApproval>>({ path: '/approvals', query: { fleet, cursor } });
+        if (unreadable.length > 0)
+          throw new SkeinError('storage', `the list of approvals is incomplete: ${unreadable.join('; ')}`);
+        all.push(...items);
+        if (next === null) return all;
+        cursor = next;
+      }
+    },
+    approve: (id, how) => decide(id, 'approve', how),
+    reject: (id, how) => decide(id, 'reject', how),
+  };
+  return client;
+}
+
+function checkClientOptions(options: Partial<ClientOptions> = {}): void {
+  const { url, fleet, token, retryMs = 0, fetch, ...unknown } = options;
+  const problem = [
+    Object.keys(unknown).length > 0 && `unknown option "${Object.keys(unknown)[0]!}"`,
+    !/^(?:https?:\/)?\//.test(String(url)) && '"url" must start with http://, https:// or /',
+    typeof fleet !== 'string' && '"fleet" must be the name of the fleet',
+    !['undefined', 'string', 'function'].includes(typeof token) && '"token" must be a string or a function',
+    !(typeof retryMs === 'number' && retryMs >= 0) && '"retryMs" must be a number of milliseconds',
+    !['undefined', 'function'].includes(typeof fetch) && '"fetch" must be a function',
+  ].find(Boolean);
+  if (problem) throw new InvalidOptionError(`createClient: ${problem}`);
+}
+
+/** Encodes one segment of a URL path. It rejects `.` and `..`, which `fetch` would resolve to another route. */
+function segment(value: string): string {
+  if (typeof value === 'string' && !/^\.{0,2}$/.test(value) && value.isWellFormed()) return encodeURIComponent(value);
+  throw new InvalidOptionError(`${JSON.stringify(value)} cannot be an id or a name in a URL`);
+}
+
+function keyHeader(key: string | undefined): Readonly<Record<string, string>> {
+  if (key === undefined) return {};
+  if (!/^[ -~]+$/.test(key))
+    throw new InvalidOptionError('over HTTP, an idempotency key must be printable ASCII: pass it as "id" instead');
+  return { 'idempotency-key': `"${key}"` }; // the quotes preserve leading and trailing spaces
+}
+
+/** Avoids `crypto.randomUUID`, which browsers offer only to pages served over HTTPS. */
+function randomKey(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join('-');
+}

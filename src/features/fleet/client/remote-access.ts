@@ -1,0 +1,138 @@
+/**
+ * Implements `MessageAccess` (looking up, streaming, signalling and approving messages) for a fleet in another process, over any
+ * request transport: a fleet's command socket, or the link to a partition. The reads of all streams are multiplexed onto a few
+ * long polls.
+ */
+import { randomUUID } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import {
+  type AccessRequest,
+  type MessageAccess,
+  type SingleRequest,
+  StopToken,
+  type StreamCursor,
+  type StreamPage,
+} from '../../flow/message-access.ts';
+import { takeBatch, isTransientPartitionError, type Outcome } from '../partition/requests.ts';
+import { decodeError, encodeError } from './wire.ts';
+
+const POLL_MS = 1_000;
+const POLLS_MAX = 3;
+
+/** The answer to a poll: pages, each with the index of its cursor in the request. */
+type Pages = (readonly [index: number, page: Outcome<StreamPage>])[];
+
+type Request = <T>(request: AccessRequest) => Promise<T>;
+
+const FORWARDED_METHODS: readonly SingleRequest[] = ['parts', 'search', 'deliver', 'approvals', 'decide'];
+
+export function remoteAccess(request: Request): MessageAccess {
+  const polls = new StreamPolls(request);
+  const single = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
+  return {
+    ...(Object.fromEntries(single) as Pick<MessageAccess, SingleRequest>),
+    read: (cursor, stop) => polls.read(cursor, stop),
+  };
+}
+
+/** Answers the requests of `remoteAccess`. */
+export class AccessServer {
+  readonly #access: MessageAccess;
+  readonly #polls = new Map<string, () => void>();
+
+  constructor(access: MessageAccess) {
+    this.#access = access;
+  }
+
+  async answer(request: AccessRequest): Promise<unknown> {
+    if (request.method === 'read') return this.#read(request);
+    if (!FORWARDED_METHODS.includes(request.method))
+      throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
+    return (this.#access[request.method] as (...args: readonly unknown[]) => unknown)(...request.args);
+  }
+
+  /** Serves a long poll. It answers as soon as one stream has data, or after `POLL_MS`. */
+  async #read({ poll, cursors, replaces = '' }: Extract<AccessRequest, { method: 'read' }>): Promise<Pages> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const [stop, timer] = [new StopToken(), setTimeout(resolve, POLL_MS)];
+    const pages: Pages = [];
+    this.#polls.get(replaces)?.();
+    this.#polls.set(poll, resolve);
+    for (const [index, cursor] of cursors.entries())
+      void this.#access
+        .read(cursor, stop)
+        .then(
+          (value) => value === null || pages.push([index, { value }]),
+          (error: unknown) => pages.push([index, { error: encodeError(error) }]),
+        )
+        .then(() => resolve());
+    await promise;
+    await nextTurn(); // lets the other streams of the same commit arrive
+    stop.stop();
+    clearTimeout(timer);
+    this.#polls.delete(poll);
+    for (const [, page] of pages) if ('error' in page && isTransientPartitionError(page.error)) throw decodeError(page.error);
+    return takeBatch(pages);
+  }
+}
+
+interface Read {
+  readonly cursor: StreamCursor;
+  readonly stop: StopToken;
+  readonly waiters: Set<() => void>;
+  outcome: Outcome<StreamPage> | { readonly thrown: unknown } | null;
+}
+
+class StreamPolls {
+  readonly #request: Request;
+  /** The polls in flight, by id, each with the reads that it serves. */
+  readonly #polls = new Map<string, readonly Read[]>();
+  #queuedReads: Read[] = [];
+
+  constructor(request: Request) {
+    this.#request = request;
+  }
+
+  async read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null> {
+    const read: Read = { cursor, stop, waiters: new Set(), outcome: null };
+    this.#ask(read);
+    await stop.wait(read.waiters);
+    const { outcome } = read;
+    if (outcome === null || 'value' in outcome) return outcome?.value ?? null;
+    throw 'thrown' in outcome ? outcome.thrown : decodeError(outcome.error);
+  }
+
+  #ask(read: Read): void {
+    if (this.#queuedReads.push(read) === 1) setImmediate(() => void this.#poll());
+  }
+
+  /**
+   * Starts a poll for the queued reads. At `POLLS_MAX`, it replaces the smallest poll and takes over its reads, so that idle
+   * streams never block an active one.
+   */
+  async #poll(): Promise<void> {
+    const isOpen = ({ outcome, stop }: Read): boolean => outcome === null && !stop.isStopped;
+    const unasked = this.#queuedReads.filter(isOpen);
+    this.#queuedReads = [];
+    if (unasked.length === 0) return;
+    const [replaces, taken = []] =
+      this.#polls.size < POLLS_MAX ? [] : [...this.#polls].reduce((a, b) => (b[1].length < a[1].length ? b : a));
+    const [poll, reads] = [randomUUID(), [...taken.filter(isOpen), ...unasked]];
+    const settle = (read: Read, outcome: Read['outcome']): void => {
+      read.outcome ??= outcome;
+      for (const wake of read.waiters) wake();
+    };
+    this.#polls.delete(replaces ?? '');
+    this.#polls.set(poll, reads);
+    try {
+      const cursors = reads.map(({ cursor }) => cursor);
+      for (const [index, page] of await this.#request<Pages>({ op: 'message', method: 'read', poll, cursors, replaces }))
+        settle(reads[index]!, page);
+    } catch (thrown) {
+      for (const read of this.#polls.get(poll) ?? []) settle(read, { thrown });
+    }
+    for (const read of this.#polls.get(poll) ?? []) if (isOpen(read)) this.#ask(read);
+    this.#polls.delete(poll);
+  }
+}

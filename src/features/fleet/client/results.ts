@@ -1,0 +1,117 @@
+/**
+ * Lets a client await the results of many messages over a few long polls to a fleet, so that slow messages do not block the
+ * others. It has both the fleet's side and the client's.
+ */
+import { setMaxListeners } from 'node:events';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { Flow } from '../../flow/index.ts';
+import type { MessageAccess } from '../../flow/message-access.ts';
+import { REQUEST_ENDED } from './abort.ts';
+import type { FleetConnection } from './connection.ts';
+import { takeBatch, isTransientPartitionError, type Outcome } from '../partition/requests.ts';
+import { decodeError, encodeError } from './wire.ts';
+
+const POLL_MS = 1_000;
+const POLLS_MAX = 4;
+const IDS_MAX = 1_000;
+
+type Ended = (readonly [id: string, outcome: Outcome])[];
+
+/**
+ * Resolves an id, which may be one that the sender chose, to the message's internal id. Returns the argument if there is no such
+ * message.
+ */
+export async function resolveMessageId(access: MessageAccess, id: string): Promise<string> {
+  return (await access.parts(id))[0]?.id ?? id;
+}
+
+/**
+ * The fleet's side: returns the outcomes of those messages that have ended. With `wait`, it answers as soon as one has, or after
+ * `POLL_MS`.
+ */
+export async function endedResults(
+  flow: Pick<Flow, 'result'> & { readonly access: MessageAccess },
+  ids: readonly string[],
+  wait: boolean,
+): Promise<Ended> {
+  const stop = new AbortController();
+  const { signal } = stop;
+  setMaxListeners(0, signal);
+  const ended: Ended = [];
+  const isPending = async (id: string): Promise<boolean> =>
+    (await flow.access.parts(id)).some(({ state }) => state !== 'completed' && state !== 'failed' && state !== 'cancelled');
+  const watches = ids.map(async (id) => {
+    if (!wait && (await isPending(id))) return;
+    const outcome = await flow.result(id, { signal }).then(
+      (value) => ({ value: value ?? null }),
+      (error: unknown) => ({ error: encodeError(error) }),
+    );
+    if (!signal.aborted) ended.push([id, outcome]);
+  });
+  try {
+    await (wait ? Promise.race([...watches, sleep(POLL_MS, null, { signal })]) : Promise.all(watches));
+    await nextTurn(); // lets the other results of the same commit arrive
+  } finally {
+    stop.abort(REQUEST_ENDED);
+  }
+  for (const [, outcome] of ended) if ('error' in outcome && isTransientPartitionError(outcome.error)) throw decodeError(outcome.error);
+  return takeBatch(ended);
+}
+
+/** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. */
+export class ResultWaiters {
+  readonly #connection: FleetConnection;
+  readonly #waiters = new Map<string, Set<PromiseWithResolvers<Outcome | null>>>();
+  readonly #queuedIds = new Set<string>();
+  #polls = 0;
+
+  constructor(connection: FleetConnection) {
+    this.#connection = connection;
+  }
+
+  /** Returns the outcome of a message, or null if it has not ended after `waitMs`. */
+  async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
+    const awaited = waitMs > 0 && !signal.aborted ? await this.#await(id, waitMs, signal) : null;
+    return awaited ?? (await this.#connection.request<Ended>({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
+  }
+
+  async #await(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
+    const waiter = Promise.withResolvers<Outcome | null>();
+    const giveUp = (): void => waiter.resolve(null);
+    const timer = setTimeout(giveUp, waitMs);
+    signal.addEventListener('abort', giveUp);
+    const waiters = this.#waiters.get(id) ?? new Set();
+    if (waiters.size === 0) this.#queuedIds.add(id);
+    this.#waiters.set(id, waiters.add(waiter));
+    void this.#poll();
+    try {
+      return await waiter.promise;
+    } finally {
+      clearTimeout(timer);
+      signal.removeEventListener('abort', giveUp);
+      waiters.delete(waiter);
+      if (waiters.size === 0 && this.#waiters.delete(id)) this.#queuedIds.delete(id);
+    }
+  }
+
+  async #poll(): Promise<void> {
+    if (this.#polls >= POLLS_MAX || this.#queuedIds.size === 0) return;
+    const ids = [...this.#queuedIds].slice(0, IDS_MAX);
+    for (const id of ids) this.#queuedIds.delete(id);
+    this.#polls += 1;
+    let ended = new Map<string, Outcome>();
+    try {
+      ended = new Map(await this.#connection.request<Ended>({ op: 'results', ids, wait: true }));
+      for (const id of ids)
+        if (ended.has(id)) for (const { resolve } of this.#waiters.get(id) ?? []) resolve(ended.get(id)!);
+        else if (this.#waiters.has(id)) this.#queuedIds.add(id);
+    } catch (error) {
+      for (const id of ids) for (const { reject } of this.#waiters.get(id) ?? []) reject(error);
+    }
+    this.#polls -= 1;
+    // If none ended, these messages are slow. They join the next poll instead of starting their own, which keeps polls free for
+    // new messages.
+    const areSlow = ended.size === 0 && this.#queuedIds.size <= ids.length;
+    if (!areSlow || this.#polls === 0) void this.#poll();
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * The requests and answers that a fleet and its clients exchange over the fleet's command socket, under the control command
+ * `fleet`, and the encoding of errors.
+ */
+import {
+  CancelledError,
+  ClosedError,
+  InvalidDataError,
+  InvalidOptionError,
+  MessageFailedError,
+  errorMessage,
+  OverloadedError,
+  PAYLOAD_BYTES_MAX,
+  PayloadTooLargeError,
+  SkeinError,
+  TimeoutError,
+} from '../../../core/kernel/index.ts';
+import type { AccessRequest } from '../../flow/message-access.ts';
+import type { OnBehalf, SendOptions } from '../../flow/send-options.ts';
+import type { FlagRequest } from '../flags/control.ts';
+import type { MeshRequest } from '../mesh/api.ts';
+import type { GatherWireRequest } from '../mesh/gather-wire.ts';
+import type { UserRequest } from '../users/methods.ts';
+
+export type { SignalState } from '../../flow/core/steps.ts';
+
+/** A larger request does not fit the socket. It is passed as a file in `REQUEST_FOLDER`. */
+export const INLINE_BYTES_MAX = 60_000;
+
+/** Every request is safe to repeat. Where the caller gives no idempotency key, `token` identifies a repeat. */
+export type FleetRequest =
+  | AccessRequest
+  | UserRequest
+  | MeshRequest
+  | FlagRequest
+  | GatherWireRequest
+  | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }
+  | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
+  | SendRequest
+  | { readonly op: 'result' | 'signals'; readonly id: string }
+  | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
+  | ({
+      readonly op: 'signal';
+      /** Set if `data` is the result of `encodeValue`. */
+      readonly isEncoded?: true;
+      readonly id: string;
+      readonly name: string;
+      readonly data: unknown;
+      readonly token: string;
+    } & OnBehalf)
+  | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
+  | { readonly op: 'read'; readonly after: number; readonly wait: boolean }
+  | { readonly op: 'acknowledge'; readonly name: string; readonly number: number };
+
+export interface SendRequest extends SendOptions {
+  readonly op: 'send';
+  readonly type: string;
+  readonly data: unknown;
+  readonly token: string;
+  /** The idempotency key to use instead of `token`, if the message has no other. */
+  readonly defaultKey?: string | undefined;
+  /**
+   * Set by a client with `queueWhenDown`. The message then has an `id`, and perhaps a `key` too, and is submitted after the
+   * messages that were queued while the fleet was down.
+   */
+  readonly afterBacklog?: true;
+}
+
+/** `pending` means that the request is still running, and the client should repeat it. */
+export type FleetAnswer = { readonly value: unknown } | { readonly pending: true } | { readonly error: WireError };
+
+/** The answer to `describe`. The lists hold contract types. */
+export interface FleetSummary {
+  readonly name: string;
+  readonly pid: number;
+  /** The name of the node that answers, if the fleet is a cluster. */
+  readonly node?: string;
+  /** What `send` accepts. */
+  readonly accepts: readonly string[];
+  /** What its agents act on. Absent if the fleet runs a version without a mesh. */
+  readonly actions?: readonly string[];
+  readonly outputs: readonly string[];
+}
+
+export interface WireError {
+  readonly code: string;
+  readonly message: string;
+  readonly retryable: boolean;
+  readonly reason?: string;
+  readonly path?: string;
+}
+
+export function encodeError(error: unknown): WireError {
+  const { code = 'failed', retryable = false, reason, path } = (error ?? {}) as Partial<WireError>;
+  return {
+    code,
+    message: errorMessage(error),
+    retryable,
+    ...(typeof reason === 'string' ? { reason } : {}),
+    ...(typeof path === 'string' ? { path } : {}),
+  };
+}
+
+export function decodeError({ code, message, retryable, ...fields }: WireError): Error {
+  switch (code) {
+    case 'invalid-option':
+      return new InvalidOptionError(message);
+    case 'invalid-data':
+      return new InvalidDataError(message, fields);
+    case 'payload-too-large':
+      return Object.assign(new PayloadTooLargeError('', PAYLOAD_BYTES_MAX), { message });
+    case 'message-failed':
+      return new MessageFailedError(message, fields);
+    case 'cancelled':
+      return new CancelledError(message);
+    case 'overloaded':
+      return new OverloadedError(message);
+    case 'timeout':
+      return new TimeoutError(message);
+    case 'closed':
+      return new ClosedError(message);
+    default:
+      return new SkeinError(code, message, { retryable });
+  }
+}

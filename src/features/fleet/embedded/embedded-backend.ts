@@ -1,0 +1,160 @@
+/**
+ * The `FleetBackend` for an embedded fleet, which runs in one process and stores its data in the state directory (`home`). It
+ * opens the fleet's host, its memory and shard if it uses them, and starts its schedules.
+ */
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
+import { createStateDirectory } from '../../../runtime/embedded/state-directory.ts';
+import { loadDataKey, encryptDirectory, hasPlainText } from '../../../runtime/embedded/store/encryption.ts';
+import type { Flow } from '../../flow/index.ts';
+import { localMessageAccess } from '../../flow/open.ts';
+import type { BackendContext, FleetBackend } from '../backend.ts';
+import { fileBacklog } from '../backlog/file.ts';
+import { serveBacklog } from '../backlog/serve.ts';
+import { recordPath } from '../cluster/node-record.ts';
+import { CLUSTER_RULES } from '../cluster/options.ts';
+import { encryptedFields } from '../cluster/security/fields.ts';
+import { isKeySource } from '../cluster/security/options.ts';
+import { CommandServer } from '../client/command-server.ts';
+import { localProbe } from '../compose.ts';
+import { findFleet } from '../client/connection.ts';
+import { hostFlags } from '../flags/store.ts';
+import { FleetHost } from './fleet-host.ts';
+import { FleetMemory, limitedMemoryOptions } from '../memory/fleet-memory.ts';
+import { FleetShard } from './fleet-shard.ts';
+import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
+import { memoryHost, partitionDirectory } from '../names.ts';
+import { runTimetable } from '../schedules/schedule-timer.ts';
+import { keepIndexed } from '../search/background-index.ts';
+import type { FleetDefinition, OpenFleetOptions } from '../types.ts';
+import { askOpenPartition, askOwnNode, finishErasures, userFields, userMethods } from '../users/methods.ts';
+import type { Holders } from '../users/types.ts';
+
+export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
+  const { definition, how, telemetry, stopping, onFailed } = context;
+  const [{ name }, { home }] = [definition, how];
+  refuseClusterUse(name, home, how);
+  // Fail early if the fleet is already running. Opening the flow's store would fail too, but only after a wait for the memory's
+  // store.
+  const other = await findFleet(home, name, 0).catch(() => null);
+  if (other !== null) throw new StoreError('busy', `the fleet ${name} is running in process ${other.pid}`);
+
+  const directory = partitionDirectory(home, name, 0);
+  setUpEncryption(definition, home, how.security?.keySource);
+  if (hasPlainText(directory))
+    for (const left of await (await import('./encrypt-stored.ts')).encryptStored(home, name))
+      process.emitWarning(`the fleet ${name} is encrypted, but ${left}`, 'SkeinWarning');
+  const host = new FleetHost(name, definition.outputs, stopping);
+  const memory = new FleetMemory(home, name, limitedMemoryOptions(definition, host.client));
+  const shard = new FleetShard(home, definition, host.client, stopping.signal);
+  let opened: Flow | null = null;
+  let stopIndexing: (() => Promise<void>) | null = null;
+  return {
+    mesh: { calls: host.client, clock: how.clock },
+    async start(mesh) {
+      const flags = hostFlags(host.flow);
+      const queued = fileBacklog(home, name);
+      const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
+      const holders = async (): Promise<Holders> => ({
+        partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
+        nodes: [
+          {
+            name: `the memory of ${name}`,
+            ask: (task) => askOwnNode({ home, fleet: name, shard, directory, memories: [memory] }, task),
+          },
+        ],
+        backlogs: [queued],
+        fields: userFields(definition),
+        isCluster: false,
+      });
+      const users = userMethods(holders);
+      const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
+        serveBacklog(definition, {
+          backlog: queued,
+          flow,
+          access: localMessageAccess(client, () => flow.approvals()),
+          submit: (input) => client.submit(input),
+          warn,
+          stopping: stopping.signal,
+          isResponsible: () => true,
+        }),
+      );
+      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users }));
+      const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
+      const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
+      const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh, shards });
+      await memory.openIfStored();
+      const flow = await host.open(
+        { ...options, home, onFailed },
+        { ...internals, telemetry, commands: () => ({ fleet: (request) => server.answer(request) }) },
+        how.onEvent,
+      );
+      opened = flow;
+      stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
+      void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
+      await finishErasures(directory, holders, warn);
+      await shard.serveOffers();
+      for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
+      await (await backlog).start();
+      // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
+      const { tell: _tell, said: _said, ...methods } = flow;
+      return {
+        methods: {
+          ...methods,
+          ...(await backlog).methods,
+          ...users,
+          memory: () => memory.open(),
+          metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
+          readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),
+        },
+        log: host.log,
+        flags,
+        drain: (timeoutMs) => host.drain(flow, { timeoutMs }),
+      };
+    },
+    async close() {
+      await Promise.all([opened?.close(), stopIndexing?.()]);
+      host.log.wake();
+      await Promise.all([shard.close(), memory.close()]);
+    },
+  };
+}
+
+function setUpEncryption(definition: FleetDefinition, home: string, keySource: string | undefined): void {
+  const { name } = definition;
+  const directory = partitionDirectory(home, name, 0);
+  const warn = (text: string): void => process.emitWarning(`the fleet ${name} ${text}`, 'SkeinWarning');
+  if (keySource === undefined) {
+    const fields = encryptedFields(definition).join(', ');
+    if (loadDataKey(directory) === null && fields !== '')
+      warn(`stores ${fields} unencrypted: pass security.keySource, or set SKEIN_ENCRYPTION_KEY for skein up`);
+    return;
+  }
+  if (typeof keySource !== 'string' || !isKeySource(keySource) || keySource.startsWith('vault:'))
+    throw new InvalidOptionError(`fleet ${name}: open: the key source of an embedded fleet must be env:NAME or file:PATH`);
+  const hasData = [directory, join(home, 'memory', memoryHost(name))].some((path) => existsSync(path));
+  createStateDirectory(home);
+  encryptDirectory(
+    directory,
+    keySource.startsWith('file:') ? `file:${resolve(keySource.slice('file:'.length))}` : keySource,
+    hasData,
+  );
+}
+
+/**
+ * Throws if cluster options are given without `store`, or if the state directory belongs to a cluster node. A forgotten `store`
+ * must not start a second, empty fleet beside the cluster.
+ */
+function refuseClusterUse(name: string, home: string, how: OpenFleetOptions): void {
+  const { keySource: _, ...security } = how.security ?? {};
+  const given: Readonly<Record<string, unknown>> = { ...how, security: Object.keys(security)[0] };
+  const option = Object.keys(CLUSTER_RULES).find((key) => given[key] !== undefined);
+  if (option !== undefined) throw new InvalidOptionError(`fleet ${name}: open: ${option} is for a cluster, and requires store`);
+  const record = recordPath(home, name);
+  if ((statSync(record, { throwIfNoEntry: false })?.size ?? 0) > 0)
+    throw new InvalidOptionError(
+      `${home} is the home of a cluster node of the fleet ${name}: pass --store, or delete ${dirname(record)} to run a separate fleet here`,
+    );
+}

@@ -1,0 +1,76 @@
+/** Opens the flow host of a fleet, or of one of its partitions, with the fleet's own actors, its output log and its events. */
+import { pickTraceContext } from '../../../core/ports/trace-context.ts';
+import type { FlowClient } from '../../flow/client.ts';
+import { guarded } from '../../flow/description.ts';
+import type { Drained, DrainOptions, Flow } from '../../flow/index.ts';
+import { type HostInternals, openFlowWith } from '../../flow/open.ts';
+import { CursorActor, FlagActor } from '../core/index.ts';
+import { LocalOutputLog } from './output-log.ts';
+import type { ComposedFleet, FleetEvent } from '../types.ts';
+
+export class FleetHost {
+  /** `flow` and `client` resolve once the host is open. They never settle if it fails to open. */
+  readonly flow: Promise<Flow>;
+  readonly client: Promise<FlowClient>;
+  readonly log: LocalOutputLog;
+  readonly #fleet: string;
+  readonly #stopping: AbortController;
+  readonly #flow = Promise.withResolvers<Flow>();
+  readonly #client = Promise.withResolvers<FlowClient>();
+
+  /** `stopping` is aborted once a drain has stopped handlers from starting. */
+  constructor(fleet: string, outputs: readonly { readonly type: string }[], stopping: AbortController) {
+    this.#fleet = fleet;
+    this.#stopping = stopping;
+    this.flow = this.#flow.promise;
+    this.client = this.#client.promise;
+    this.log = new LocalOutputLog(
+      this.flow,
+      outputs.map(({ type }) => type),
+    );
+  }
+
+  async open(
+    options: Parameters<typeof openFlowWith>[0],
+    internals: ComposedFleet['internals'] & HostInternals,
+    onEvent: ((event: FleetEvent) => void) | undefined,
+  ): Promise<Flow> {
+    const report = guarded(`onEvent of fleet ${this.#fleet}`, onEvent);
+    const flow = await openFlowWith(
+      {
+        ...options,
+        scopes: [`agent/${this.#fleet}`],
+        onOutput: (output) => {
+          const { number, message } = output;
+          this.log.wake();
+          report?.({ kind: 'output', number, type: message.type, correlation: message.correlation, ...pickTraceContext(message) });
+          return options.onOutput?.(output);
+        },
+        onApproval(request) {
+          report?.({ kind: 'approval', request });
+          return options.onApproval?.(request);
+        },
+        onAlert(alert) {
+          report?.({ kind: 'alert', alert });
+          return options.onAlert?.(alert);
+        },
+      },
+      {
+        ...internals,
+        onEvent,
+        onOpened: this.#client.resolve,
+        rooms: [() => new CursorActor(), () => new FlagActor(), ...(internals.rooms ?? [])],
+      },
+    );
+    this.#flow.resolve(flow);
+    return flow;
+  }
+
+  async drain(flow: Flow, options: DrainOptions): Promise<Drained> {
+    const drained = flow.drain(options);
+    // Wait until the flow has stopped starting handlers: `status` is answered only after the drain request has been handled.
+    await Promise.race([drained, flow.status().catch(() => {})]);
+    this.#stopping.abort();
+    return drained;
+  }
+}

@@ -1,0 +1,63 @@
+/** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
+import { OverloadedError } from '../../../core/kernel/index.ts';
+import type { Flow } from '../../flow/index.ts';
+import { CURSOR_ACTOR, type CursorMove, MoveCursor } from '../core/index.ts';
+import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
+
+const WAIT_MS = 1_000;
+
+export class LocalOutputLog implements OutputLog {
+  readonly types: readonly string[];
+  readonly #flow: Promise<Flow>;
+  readonly #waiting = new Set<() => void>();
+
+  constructor(flow: Promise<Flow>, types: readonly string[]) {
+    this.#flow = flow;
+    this.types = types;
+  }
+
+  async start(name: string, from: SubscribeOptions['from']): Promise<number> {
+    const flow = await this.#flow;
+    const stored = from === undefined ? ((await flow.host.ask(CURSOR_ACTOR, name)) as number | null) : null;
+    if (stored !== null) return stored;
+    const { first, last } = (await flow.status()).outputs;
+    const after = from === 'latest' ? last : Math.max(0, first - 1);
+    await this.#move({ name, after, how: 'set' });
+    return after;
+  }
+
+  async read(after: number, wait: boolean): Promise<readonly LoggedOutput[]> {
+    const { promise: arrival, resolve } = Promise.withResolvers<void>();
+    const timer = setTimeout(resolve, WAIT_MS);
+    this.#waiting.add(resolve); // registered before the read, so that an output that arrives meanwhile is not missed
+    try {
+      const page = await (await this.#flow).outputs(after);
+      if (page.length === 0 && wait) await arrival;
+      if ((page.at(-1)?.number ?? after) === after + page.length) return page;
+      // The numbers have gaps. `follows` lets the subscriber tell outputs that were evicted from the log from those that were
+      // erased.
+      const { first } = (await (await this.#flow).status()).outputs;
+      return page.map((output, i) => ({
+        ...output,
+        follows: Math.max(page[i - 1]?.number ?? after, Math.min(first, output.number) - 1),
+      }));
+    } finally {
+      clearTimeout(timer);
+      this.#waiting.delete(resolve);
+    }
+  }
+
+  acknowledge(name: string, number: number): Promise<void> {
+    return this.#move({ name, after: number, how: 'advance' });
+  }
+
+  /** Wakes the reads that are waiting for an output. */
+  wake(): void {
+    for (const resolve of this.#waiting) resolve();
+  }
+
+  async #move(move: CursorMove): Promise<void> {
+    const answer = (await (await this.#flow).host.say(MoveCursor, move)) as { readonly refused?: string } | null;
+    if (answer?.refused !== undefined) throw new OverloadedError(answer.refused);
+  }
+}

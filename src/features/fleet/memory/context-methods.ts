@@ -1,0 +1,177 @@
+/**
+ * Implements `ctx.recall`, `ctx.learn`, `ctx.revise` and `ctx.forget` for a fleet's handlers, on top of any `RecallStore`. A
+ * recall is a durable step that stores only the ids of the memories. A learn is committed with its handler, and then applied by
+ * the system agent `skein-memory`.
+ */
+import { memory } from '../../../core/contracts/index.ts';
+import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
+import { agent, NonRetryableError } from '../../flow/open.ts';
+import { asStorageFailure } from '../../flow/failures.ts';
+import type { Agent, AgentContext } from '../../flow/index.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+
+/** On whose behalf a fleet uses its memory or another shard. */
+export interface Caller {
+  /** `agent:<fleet>/<agent>` */
+  readonly agent: string;
+  /** The `user` of the message. */
+  readonly userKey?: string | undefined;
+  readonly correlation: string;
+  /** The same for every attempt. */
+  readonly idempotencyKey: string;
+  readonly signal: AbortSignal;
+}
+
+/** `user` is the hash of the message's user, by which an erasure finds the request. */
+export type PendingLearn = memory.LearnRequest & { readonly user?: string };
+
+/** A fleet's memory. An error is retried unless it is a `NonRetryableError`. */
+export interface RecallStore {
+  /** The ids of the best matches, best first. */
+  search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]>;
+  /**
+   * Returns a memory, or null once it is erased. It is synchronous, so that a replaying handler reaches its next stored step
+   * without a pause.
+   */
+  read(id: string): memory.EngramRecord | null;
+  /** For a replica in a cluster: fetches what other nodes have learned. */
+  catchUp?(signal: AbortSignal): Promise<void>;
+  /** Stores a memory once per idempotency key and returns its id. `since` is when the agent committed it. */
+  learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
+  /** Revises a memory, or erases it if `revision` is null. Returns false if the caller cannot see such a memory. */
+  change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
+  /** The store for one agent, which may differ from this one if the agent is placed in a region. */
+  of?(agent: string): RecallStore;
+  /** Keeps requests until they are learned, so that their text stays out of the fleet's history. */
+  readonly pending: {
+    /** `item` is `<agent>/<message id>` of the handler that is about to commit the request. */
+    put(key: string, request: PendingLearn, item: string): Promise<void>;
+    get(key: string): Promise<PendingLearn>;
+    remove(key: string): Promise<void>;
+  };
+}
+
+/**
+ * Maps the context of a metered agent (one that reserves budget per step, such as a coding agent) to its memory and the id of its
+ * cluster, for the programs that it starts.
+ */
+export const fleetMemories: WeakMap<
+  object,
+  { readonly store: RecallStore; readonly fleet: string; readonly cluster: string | undefined }
+> = new WeakMap();
+
+const STORAGE_CODES: ReadonlySet<unknown> = new Set(['disk-full', 'full', 'storage', 'ENOSPC', 'EDQUOT']);
+
+export const MEMORY_AGENT = 'skein-memory';
+
+/**
+ * The message that `ctx.learn` emits. The memory has its own store, so this message acts as a transactional outbox between the
+ * two.
+ */
+export const Learn: Contract<{ author: string; key: string }> = defineContract(
+  'skein.intent.learn.v1',
+  Type.Object({ author: Type.String(), key: Type.String({ pattern: '^[0-9a-f]{64}$' }) }),
+);
+
+export function memoryMethods(
+  rootStore: RecallStore,
+  ctx: AgentContext,
+  address: string,
+  beforeCommit: (task: () => Promise<void>) => void,
+): Pick<AgentContext, 'recall' | 'learn' | 'revise' | 'forget'> {
+  let learned = 0;
+  const change = (name: string, id: string, revision: memory.Revision | null): Promise<boolean> =>
+    ctx.step(
+      name,
+      async ({ idempotencyKey, signal }) => {
+        const store = rootStore.of?.(address) ?? rootStore;
+        if (store.read(id) === null) await store.catchUp?.(signal);
+        const scope = store.read(id)?.scope;
+        if (ctx.message.user !== undefined && scope !== undefined && !scope.startsWith('instance/'))
+          throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot ${name} it`);
+        const isChanged = await store
+          .change(id, revision, { ...callerFromContext(ctx, address), idempotencyKey, signal })
+          .catch(markStorage);
+        if (isChanged || revision === null) return isChanged;
+        throw new NonRetryableError(`there is no memory ${id} to revise`);
+      },
+      { ledger: true },
+    );
+  return {
+    async revise(id, given) {
+      const fields = typeof given === 'string' ? { text: given } : given;
+      const { id: _, ...revision } = parseArgument(memory.ReviseIntent, { ...fields, id }, 'the arguments of revise()');
+      await change('revise', id, revision);
+    },
+    forget: async (id) => change('forget', parseArgument(memory.EraseIntent, { id }, 'the id of forget()').id, null),
+    async recall(query) {
+      const store = rootStore.of?.(address) ?? rootStore;
+      const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
+      const ids = await ctx.step('recall', () => store.search(request, callerFromContext(ctx, address)).catch(markStorage), {
+        ledger: true,
+      });
+      // The step may have run on another node, so this replica may not have the memories yet.
+      if (store.catchUp !== undefined && ids.some((id) => store.read(id) === null)) await ctx.busy(store.catchUp(ctx.signal));
+      const found = ids.flatMap((id) => store.read(id) ?? []);
+      return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
+    },
+    learn(fact) {
+      const given = parseArgument(memory.LearnIntent, fact, 'the argument of learn()');
+      const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
+      // The key is the same in a replay, and different for an attempt that learns something else.
+      const key = sha256Hex(canonicalJson([ctx.idempotencyKey, learned++, request]));
+      ctx.emit(Learn, { author: address, key });
+      const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
+      const { user } = ctx.message;
+      beforeCommit(() =>
+        (rootStore.of?.(address) ?? rootStore).pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item),
+      );
+    },
+  };
+}
+
+/** A contested fact lists all its competing values. This removes those that the request's tags have excluded from the results. */
+function withValuesFrom(found: readonly memory.EngramRecord[], record: memory.EngramRecord): memory.EngramRecord {
+  const isFound = (value: string): boolean => found.some(({ object, text }) => value === text || value === `${object}: ${text}`);
+  return record.contested ? { ...record, values: record.values.filter(isFound) } : record;
+}
+
+export function memoryAgent(rootStore: RecallStore): Agent {
+  return agent(MEMORY_AGENT, { inputs: [Learn], concurrency: 64, maxAttempts: 20 }, async ({ author, key }, ctx) => {
+    const store = rootStore.of?.(author) ?? rootStore;
+    await ctx.step(
+      'learn',
+      () => store.learn(store.pending.get(key).then(withoutUser), callerFromContext(ctx, author), ctx.message.time).catch(markStorage),
+      { ledger: true },
+    );
+    await ctx.busy(store.pending.remove(key));
+  });
+}
+
+function withoutUser(pending: PendingLearn): memory.LearnRequest {
+  const { user: _, ...request } = pending;
+  return request;
+}
+
+export function callerFromContext(
+  { message, idempotencyKey, signal }: Pick<AgentContext, 'message' | 'idempotencyKey' | 'signal'>,
+  address: string,
+): Caller {
+  return { agent: address, userKey: message.user, correlation: message.correlation, idempotencyKey, signal };
+}
+
+/**
+ * Rethrows an error, marking a full disk or a failing store as a storage failure, so that it does not count against the message.
+ */
+function markStorage(error: unknown): never {
+  for (let one = error; one instanceof Error; one = one.cause)
+    if (STORAGE_CODES.has((one as NodeJS.ErrnoException).code) || /\bis full \(/.test(one.message))
+      throw asStorageFailure(error as Error);
+  throw error;
+}
+
+function parseArgument<T>(contract: Contract<T>, value: unknown, what: string): T {
+  return acceptPayload(typeof value === 'string' ? { text: value } : value, what, contract) as T;
+}

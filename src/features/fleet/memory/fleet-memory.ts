@@ -1,0 +1,193 @@
+/**
+ * Connects `ctx.recall` and `ctx.learn` of a fleet's handlers to a `Memory`. The memory is created when an agent first uses it.
+ */
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { memory } from '../../../core/contracts/index.ts';
+import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
+import { hostId } from '../../../platform/host-address.ts';
+import { NonRetryableError } from '../../flow/index.ts';
+import { MemoryRefused } from '../../memory/errors.ts';
+import type { Memory, MemoryOptions } from '../../memory/index.ts';
+import { MEMORY_REALM } from '../../memory/location.ts';
+import { PendingLearns } from './fleet-memory-pending.ts';
+import type { AgentCalls } from '../mesh/gather-agents.ts';
+import { fleetHaltScopes, memoryHost } from '../names.ts';
+import { type Caller, MEMORY_AGENT, type RecallStore } from './context-methods.ts';
+import type { FleetDefinition } from '../types.ts';
+import { SweptRequests } from './uncommitted-learns.ts';
+import { isUserScope, userScope } from '../../memory/core/access.ts';
+import type { UserMemory } from '../users/node-data.ts';
+
+/** Memory options for a process that only reads or erases, and so needs no models. */
+export const WITHOUT_MODELS = { embeddings: false, reranker: false } as const;
+
+const KEY_TRUSTED_MS = 12 * 3_600_000; // half of the time for which a memory deduplicates by key
+/** The default scope of each kind of memory. The memory belongs to one fleet, so `universal` means all of its agents. */
+const DEFAULT_SCOPES = { instant: 'instance', episodic: 'universal', semantic: 'universal', procedural: 'universal' } as const;
+
+/** The memory options of a running fleet, with embedding calls subject to the fleet's halts and budget. */
+export function limitedMemoryOptions(
+  { name, hasBudget, memoryOptions }: FleetDefinition,
+  flow: Promise<AgentCalls>,
+): Partial<MemoryOptions> {
+  let charged: Promise<unknown> = Promise.resolve();
+  const embeddingLimits: MemoryOptions['embeddingLimits'] = {
+    haltScopes: [...fleetHaltScopes(name), `agent/${MEMORY_AGENT}`, `agent/${name}:${MEMORY_AGENT}`],
+    async refusal() {
+      if (!hasBudget) return null;
+      await charged;
+      return (await (await flow).status()).budget?.exhausted === true ? `the budget of the fleet ${name} is exhausted` : null;
+    },
+    charge(model, spend) {
+      const entry = { embedded_with: model, usage: spend };
+      const written = flow
+        .then((calls) => calls.charge({ key: `${MEMORY_AGENT}/`, spend, entry }, randomUUID()))
+        .catch((error: unknown) =>
+          process.emitWarning(
+            `the fleet ${name} has not recorded ${spend.tokens} embedding tokens: ${errorMessage(error)}`,
+            'SkeinWarning',
+          ),
+        );
+      charged = charged.then(() => written);
+    },
+  };
+  return { ...memoryOptions(), embeddingLimits };
+}
+
+export class FleetMemory implements RecallStore, UserMemory {
+  readonly pending: SweptRequests;
+  readonly #files: PendingLearns;
+  readonly #home: string;
+  readonly #host: string;
+  readonly #options: Partial<MemoryOptions>;
+  readonly #learning = new Set<Promise<unknown>>();
+  #opening: Promise<Memory> | null = null;
+  #memory: Memory | null = null;
+  #isClosed = false;
+
+  constructor(home: string, fleet: string, options: Partial<MemoryOptions> = {}) {
+    this.#options = options;
+    this.#home = home;
+    this.#host = memoryHost(fleet);
+    this.#files = new PendingLearns(home, fleet);
+    this.pending = new SweptRequests(this.#files);
+  }
+
+  /**
+   * Opens the memory if it already exists or uses consensus. Call it before any handler runs: `read` is synchronous and needs the
+   * memory open, and a consensus group needs this replica's votes.
+   */
+  async openIfStored(): Promise<void> {
+    if (
+      this.#options.consensus !== undefined ||
+      existsSync(join(this.#home, 'hosts', hostId(MEMORY_REALM, this.#host), 'store.db'))
+    )
+      await this.open();
+  }
+
+  open(): Promise<Memory> {
+    if (this.#isClosed) return Promise.reject(new ClosedError(`the memory ${this.#host} is closed`));
+    return (this.#opening ??= this.#open());
+  }
+
+  async settled(): Promise<Memory | null> {
+    await Promise.allSettled(this.#learning);
+    await this.openIfStored();
+    return this.#opening;
+  }
+
+  discardPending(user: string): Promise<void> {
+    return this.#files.discardForUser(user);
+  }
+
+  async search(request: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
+    const opened = await this.open();
+    await Promise.allSettled(this.#learning); // so that the search finds what earlier messages have learned
+    const { agent, userKey, correlation, signal } = caller;
+    signal.throwIfAborted();
+    const { found, gaps } = await opened.recall(request, { agent, userKey, correlation }).catch(rethrow);
+    // Throw if the search failed. Otherwise an empty result would be stored as the step's answer.
+    const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
+    if (failure !== undefined) throw new Error(failure);
+    return found.map(({ id }) => id);
+  }
+
+  /** The memory's metrics. Empty until it is open. */
+  metrics(): Readonly<Record<string, number>> {
+    return this.#memory?.metrics() ?? {};
+  }
+
+  read(id: string): memory.EngramRecord | null {
+    return this.#memory?.get(id) ?? null;
+  }
+
+  learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
+    const learning = this.#learn(request, caller, since).finally(() => this.#learning.delete(learning));
+    this.#learning.add(learning);
+    return this.#options.consensus === undefined ? learning : learning.then((id) => this.#awaitConsensus(id));
+  }
+
+  /**
+   * Waits for consensus on a learned memory. A proposal without a quorum throws a retryable error, and one that has lost becomes
+   * a dead letter.
+   */
+  async #awaitConsensus(id: string): Promise<string> {
+    const opened = await this.open();
+    if (opened.get(id)?.scope !== 'universal') return id;
+    const { status, detail } = await opened.agreement(id);
+    if (status === 'agreed') return id;
+    throw status === 'lost' ? new NonRetryableError(detail) : new Error(detail);
+  }
+
+  async change(id: string, revision: memory.Revision | null, { signal, ...caller }: Caller): Promise<boolean> {
+    const opened = await this.open();
+    signal.throwIfAborted();
+    return opened.change(id, revision, caller).then(
+      () => true,
+      (error: unknown) => (error instanceof MemoryRefused && error.reason === 'not-found' ? false : rethrow(error)),
+    );
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await (await this.#opening?.catch(() => null))?.close();
+  }
+
+  async #open(): Promise<Memory> {
+    try {
+      const { openMemory } = await import('../../memory/open.ts');
+      const options = {
+        home: this.#home,
+        host: this.#host,
+        ...this.#options,
+        config: { defaultScopes: DEFAULT_SCOPES, ...this.#options.config },
+      };
+      return (this.#memory = await openMemory(options));
+    } catch (error) {
+      this.#opening = null;
+      throw error;
+    }
+  }
+
+  async #learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
+    const { agent, userKey, correlation, idempotencyKey } = caller;
+    const request = await given;
+    const opened = await this.open();
+    // After a long outage the idempotency key may have expired although the first attempt stored the memory, so look for that
+    // memory first.
+    const isOld = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
+    const isOwn = ({ scope }: memory.EngramRecord): boolean =>
+      userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);
+    const stored = isOld
+      ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && isOwn(one))
+      : undefined;
+    return stored?.id ?? opened.learn(request, { agent, userKey, correlation, idempotencyKey }).catch(rethrow);
+  }
+}
+
+function rethrow(error: unknown): never {
+  const isFinal = error instanceof MemoryRefused && error.reason !== 'unavailable';
+  throw isFinal ? new NonRetryableError(error.message, { cause: error }) : error;
+}

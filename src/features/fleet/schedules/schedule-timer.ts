@@ -1,0 +1,31 @@
+/**
+ * The timer behind a fleet's cron schedules. It only sends the current time to the fleet when a schedule is due; the schedule's
+ * agent decides which ticks to emit (see `schedules.ts`).
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Flow } from '../../flow/index.ts';
+import { ClockReport, CORRECTION_MS, type Timetable } from './schedules.ts';
+
+const SLEEP_MS_MAX = 10_000; // sleep in short steps, because a timer does not notice a clock change or a suspended machine
+
+/** Runs until `signal` is aborted. Only one report is in flight at a time, so reports do not pile up during a halt. */
+export async function runTimetable(
+  flow: Pick<Flow, 'send' | 'result'>,
+  timetable: Timetable,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    const now = Date.now();
+    try {
+      // An empty `traceparent` starts a new trace.
+      const { id } = await flow.send(ClockReport, { schedule: timetable.name, now }, { traceparent: '' });
+      await flow.result(id);
+    } catch {
+      // A failed report becomes a dead letter and leaves the stored time unchanged, so the next report covers its ticks.
+    }
+    const next = timetable.next(now);
+    if (next === null) return;
+    while (Date.now() < next && Date.now() > now - CORRECTION_MS && !signal.aborted)
+      await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), undefined, { signal }).catch(() => {});
+  }
+}

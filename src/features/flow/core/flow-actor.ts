@@ -1,0 +1,423 @@
+/**
+ * The actor `flow`. It owns every message from its arrival until each agent that receives it has finished. A handler runs as an
+ * activity, and what it emits is committed with the completion of its input, so that a crash neither loses nor duplicates it.
+ * This file loads the records and dispatches the inputs, and `workload.ts` and `runs.ts` act on them.
+ *
+ * An item is one message at one agent, and `lines` are the agents' queues. In a cluster, each partition of a fleet has its own
+ * actor. A message with a gated contract passes through the host's policy gate and then comes back to the actor.
+ */
+import { flow, host } from '../../../core/contracts/index.ts';
+import { assert, type Id, isId, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
+import type {
+  ColdEffects,
+  ColdActor,
+  ColdActorInput,
+  Context,
+  LocalInput,
+  RecordsInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
+import { unpackTrace } from '../../../core/ports/index.ts';
+import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
+import { sendingPerson } from './person.ts';
+import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
+import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
+import { Arrivals } from './arrivals.ts';
+import { BREAKER_TABLE } from './breaker.ts';
+import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
+import type { Release } from './canary.ts';
+import { COMPENSATING_TABLE } from './cancellation.ts';
+import { type Advance, AdvanceIntent, RELEASE_TABLE } from './canary-releases.ts';
+import { Erasure, ERASURE_READ } from './erasure.ts';
+import { EVENT_TABLE } from './events.ts';
+import { decodeInputOptions } from './input-options.ts';
+import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
+import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
+import { type OpenPart, openParts } from './open-parts.ts';
+import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
+import { RateLimiter, RATE_TABLE } from './rate.ts';
+import { makeReceipt } from './receipt.ts';
+import { RETAINED_TABLE } from './retained.ts';
+import { Runs } from './runs.ts';
+import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
+import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
+import type { FlowMessage } from './run-payload.ts';
+import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
+import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus } from './status.ts';
+import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
+import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
+import { linkToUser, USER_TABLE } from './user-index.ts';
+import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
+import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
+import { type FlowActorOptions, Workload } from './workload.ts';
+import { userFromSession, pickUser, withUser } from './users.ts';
+
+/** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
+const STOPPED_TABLE = 'stopped';
+
+const COLD_TABLES = [
+  PAYLOAD_TABLE,
+  STEP_TABLE,
+  STATE_TABLE,
+  OUTPUT_TABLE,
+  RESULT_TABLE,
+  RESULT_AGE_TABLE,
+  EVENT_TABLE,
+  VIEW_TABLE,
+  CHUNK_TABLE,
+  ATTRIBUTE_TABLE,
+  USER_TABLE,
+  SAMPLE_TABLE,
+];
+/** Only the flow's own process may send these. */
+const COMMANDS: readonly Contract[] = [
+  flow.ReportIntent,
+  flow.SignalIntent,
+  flow.CancelIntent,
+  flow.StopIntent,
+  flow.DecideIntent,
+  ChargeIntent,
+];
+const PARTITION_COMMANDS: readonly Contract[] = [flow.TransferIntent, flow.TransferredIntent, AdvanceIntent];
+const COMMAND_TYPES: ReadonlySet<string> = new Set([...COMMANDS, ...PARTITION_COMMANDS].map(({ type }) => type));
+
+export type FlowQuestion =
+  | { readonly ask: 'status' }
+  /** How many inputs may be sent now. */
+  | { readonly ask: 'capacity' }
+  /** How many handlers are running. */
+  | { readonly ask: 'running' }
+  /** Whether the result of this input is still to come. */
+  | { readonly ask: 'pending'; readonly id: string }
+  | { readonly ask: 'reservation'; readonly key: string }
+  | { readonly ask: 'signals' | 'takes-signal' | 'parts'; readonly id: string }
+  /** In a cluster: the next transfers that this partition has for the partition `to`. */
+  | { readonly ask: 'transfers'; readonly to: number; readonly after: number }
+  | { readonly ask: 'streams' | 'congested' };
+
+type FlowAnswer =
+  | FlowStatus
+  | SignalState
+  | TransferBatch
+  | StreamTotals
+  | Reservation
+  | readonly OpenPart[]
+  | readonly string[]
+  | number
+  | boolean
+  | null;
+
+export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
+  readonly name: string = FLOW_ACTOR;
+  readonly recordVersion = 3;
+  readonly startsWork = true;
+  readonly contracts: readonly Contract[];
+  readonly coldTables: readonly string[] = COLD_TABLES;
+  readonly #options: FlowActorOptions;
+  readonly #outline: Outline;
+  readonly #work: Workload;
+  readonly #runs: Runs;
+  readonly #erasure: Erasure;
+
+  constructor(options: FlowActorOptions) {
+    const problems = findPlanProblems(options);
+    assert(problems.length === 0, `invalid flow: ${problems.join('; ')}`);
+    this.#options = options;
+    this.#outline = buildOutline(options.title ?? options.address, options, options.slo ?? null);
+    this.#work = new Workload(options);
+    this.#runs = new Runs(this.#work);
+    this.#erasure = new Erasure(this.#work, this.#runs.breakers);
+    const open = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
+    const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
+    this.contracts = [...open, ...commands, ...this.#work.contracts.values()];
+  }
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: ColdEffects): void {
+    const [work, runs] = [this.#work, this.#runs];
+    const items: Item[] = [];
+    const releases = new Map<string, Release>();
+    const rates = new Map<string, Json>();
+    let wasClosed = false;
+    work.waits.followClock(now, out);
+    for (const { table, key, value } of records)
+      if (table === ITEM_TABLE) items.push(work.items.load(key, value, (agent, type) => work.contractFor(agent, type), out));
+      else if (table === WAIT_TABLE) work.waits.loadWait(key, value, out);
+      else if (table === SIGNAL_TABLE) work.waits.loadSignal(value, now, out);
+      else if (table === 'count') work.counters.load(key, value);
+      else if (table === SERIES_TABLE) work.series.load(key, value);
+      else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
+      else if (table === RATE_TABLE) rates.set(key, value);
+      else if (table === RANGE_TABLE) work.archive.load(value);
+      else if (table === STATEFUL_TABLE) runs.states.load(key);
+      else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
+      else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
+      else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
+      else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
+      else if (table === BREAKER_TABLE) out.put(table, key, null);
+      else if (KEY_TABLES.has(table)) work.keyLimits.load(table, key, value, now, out);
+      else if (table === STOPPED_TABLE) wasClosed = true;
+      else if (table === OUTBOUND_TABLE || table === STREAM_TABLE) this.#loadStream(table, key, value);
+      else if (table === SPAN_TABLE) work.partition!.spans.loadSpan(key, value, now, out);
+      else if (table === WANT_TABLE) work.partition!.spans.loadWant(value);
+      else if (table === 'memory') runs.states.migrate(key, value, out);
+      else if (table === 'said') work.archive.migrate(key, value, out);
+    out.put('outline', FLOW_ACTOR, this.#outline as unknown as Json);
+    if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
+    for (const [name, queue] of work.lines)
+      if (queue.agent.rateLimit !== undefined && work.partition === undefined)
+        queue.rate = new RateLimiter(queue.agent.rateLimit, now, rates.get(name));
+    runs.editions.load(releases, now, out);
+    runs.budgets.loaded(now, out);
+    runs.inherit(
+      items.filter(({ record }) => record.running),
+      wasClosed,
+    );
+    work.restore(items, now, out);
+    for (const item of items) runs.reserveForCalls(item, out);
+    work.items.flush(out);
+    out.timer(EXPIRY, now); // this timer is also the actor's first input, which starts the handlers
+  }
+
+  handle(input: ColdActorInput | LocalInput, context: Context, out: ColdEffects): void {
+    this.#work.waits.followClock(context.now, out);
+    if (input.kind === 'message') this.#receive(input.envelope, context, out);
+    else if (input.kind === 'local') for (const report of input.requests) this.#report(report as Report, context, out);
+    else if (input.kind === 'activity') this.#runs.ended(input.key, input.outcome, context, out);
+    else if (input.kind === 'records') this.#read(input, context, out);
+    else this.#fire(input.key, context, out);
+    this.#work.recovery.flush(context.now, out);
+    this.#runs.startAll(context, out);
+    this.#work.recovery.flush(context.now, out);
+    this.#work.items.flush(out);
+    this.#flushPartition(context.now, out);
+  }
+
+  query(question: FlowQuestion): FlowAnswer {
+    const { lines, items, counters, approvals, archive, partition } = this.#work;
+    switch (question.ask) {
+      case 'capacity':
+        if (partition !== undefined && (partition.isBacklogged || partition.streams.isCongested())) return 0;
+        return Math.min(
+          ...[...lines.values()].map(({ size, suspended, agent }) => inputCapacity(size - suspended, agent.waitingMax)),
+        );
+      case 'running':
+        return this.#runs.count;
+      case 'reservation':
+        return this.#runs.budgets.firstReservation(question.key);
+      case 'pending':
+        return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
+      case 'signals':
+        return this.#work.waits.describe(question.id);
+      case 'parts':
+        return openParts(this.#work, question.id);
+      case 'takes-signal':
+        return partition?.spans.isBranch(question.id) !== true && this.#work.waits.isOpen(question.id);
+      case 'transfers':
+        return partition!.streams.batch(question.to, question.after);
+      case 'congested':
+        return this.#work.congested;
+      case 'streams':
+        return partition!.streams.totals;
+      case 'status':
+        return buildFlowStatus(this.#outline, {
+          queues: lines,
+          counts: counters.counts,
+          releases: this.#runs.editions.releases,
+          approvals: approvals.waiting(),
+          budgets: this.#runs.budgets.status(),
+          breakers: this.#runs.breakers,
+          outputs: archive.range,
+        });
+    }
+  }
+
+  #report(report: Report, context: Context, out: ColdEffects): void {
+    if (report.do === 'erase') this.#erasure.handle(report, context, out);
+    else this.#runs.report(report, context, out);
+  }
+
+  #loadStream(table: string, key: string, value: Json): void {
+    const transfer = value as unknown as Transfer;
+    // Fail the load if the code no longer has this agent or contract. The transfer would block its stream forever.
+    if (table === OUTBOUND_TABLE && transfer.is === 'message') this.#work.contractFor(transfer.agent, transfer.type);
+    this.#work.partition!.streams.load(table, key, value);
+  }
+
+  #flushPartition(now: Millis, out: ColdEffects): void {
+    const { partition, items, waits, lines, recovery } = this.#work;
+    if (partition === undefined) return;
+    const hasDeadLetter = (id: string): boolean => recovery.retained.hasDeadLetterFor(id);
+    for (const [id, heir] of partition.spans.flush((one) => items.hasCausedBy(one), hasDeadLetter, out))
+      if (heir === undefined) waits.expire(id, now, out);
+      else
+        for (const { name, data } of waits.takeAll(id, out))
+          partition.streams.send(heir, { is: 'signal-returned', id, name, data }, out);
+    partition.streams.flush(out);
+    for (const { agent, running } of lines.values()) this.#options.partition!.limits.settle(agent, running, now);
+  }
+
+  #fire(timer: string, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { now } = context;
+    if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
+    if (timer === EXPIRY) return work.archive.sweep(now, out);
+    if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
+    const retried = work.items.get(timer);
+    if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
+    if (retried !== undefined) return work.requeue(retried);
+    this.#runs.budgets.fire(timer);
+    const woken = work.waits.fire(timer, now, out);
+    // Reset the loop detection: a cycle that waits for a timer in each round is meant to go on.
+    const input = woken === null ? undefined : work.followed.get(woken.record.correlation);
+    if (input !== undefined) Object.assign(input, { looped: 0, since: now });
+  }
+
+  #read(input: RecordsInput, context: Context, out: ColdEffects): void {
+    const [work, { key, records }] = [this.#work, input];
+    if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
+    if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out);
+    const item = work.items.get(key);
+    if (item === undefined) return; // cancelled meanwhile
+    assert(records.length === 1, `the message of ${key} is missing from the store`);
+    item.message = decodeMessageRecord(records[0]!.value);
+    const { refusal, unsent, running } = item.record;
+    if (unsent === true) work.delegate(item, out);
+    else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
+    // Otherwise the item has lost its slot meanwhile.
+    else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
+  }
+
+  #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const { type, source } = envelope;
+    const { items, partition } = this.#work;
+    if (type === flow.LookIntent.type)
+      return out.answer({ open: items.size + (partition?.streams.size ?? 0), gated: this.#runs.gatedSent });
+    if (type === flow.ApproveIntent.type) return this.#approve(envelope.data as ApprovalDecision, context, out);
+    if (!COMMAND_TYPES.has(type)) return this.#acceptMessage(envelope, context, out);
+    if (source === this.#options.address) return this.#command(envelope, context, out);
+    const action = type === flow.DecideIntent.type ? 'promote or roll back a canary' : `send ${type}`;
+    return out.answer({ refused: `${source} may not ${action}: that requires access to the host's state directory` });
+  }
+
+  #command(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const { type, data } = envelope;
+    const work = this.#work;
+    const by = sendingPerson(envelope, this.#options.address);
+    if (type === flow.ReportIntent.type) {
+      // Only the journals of earlier releases contain this message.
+      for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
+    } else if (type === ChargeIntent.type) {
+      const { key, spend, entry } = data as Charge;
+      out.answer(this.#runs.findShortage(key, spend ?? {}, context.now));
+      if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
+      if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend }, context, out);
+    } else if (type === flow.SignalIntent.type) {
+      const { id, name, data: value } = data as flow.Signal;
+      const outcome = this.#signal(id, name, value as Json, out);
+      if (outcome === 'taken')
+        out.audit({ kind: 'decision', body: { message: id, signal: name, ...(by === undefined ? {} : { by }) } });
+      out.answer(envelope.idempotencyKey === envelope.id ? outcome : makeReceipt(outcome, name, value as Json));
+    } else if (type === flow.CancelIntent.type) {
+      out.answer(work.cancellation.cancelInput((data as flow.Cancel).id as Id, context, out, by));
+    } else if (type === flow.TransferIntent.type) {
+      const { from, ...batch } = data as TransferBatch & { readonly from: number };
+      out.answer(new Arrivals(work, work.partition!).receive(from, batch, context, out) as unknown as Json);
+    } else if (type === flow.TransferredIntent.type) {
+      const { to, ...receipt } = data as flow.Transferred;
+      work.partition!.streams.acknowledge(to, receipt, out);
+    } else if (type === AdvanceIntent.type) {
+      this.#runs.editions.advance(data as Advance, context.now, out);
+    } else if (type === flow.StopIntent.type) {
+      this.#runs.isStopped = true;
+      if (this.#runs.count > 0) out.put(STOPPED_TABLE, FLOW_ACTOR, true);
+    } else this.#runs.editions.decide(data as flow.Decide, context.now, out);
+  }
+
+  #signal(id: string, name: string, data: Json, out: ColdEffects): 'taken' | 'not-open' | 'full' {
+    const { waits, partition } = this.#work;
+    if (name.startsWith(CALLBACK_PREFIX)) return waits.deliver(id, name, data, out) ? 'taken' : 'not-open';
+    return partition?.spans.isBranch(id) === true ? 'not-open' : waits.signal(id, name, data, out);
+  }
+
+  #approve(decision: ApprovalDecision, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { agents, held } = work.approvals.decide(decision, out);
+    for (const agent of agents) {
+      const item = work.items.get(`${agent}/${decision.message}`);
+      if (item?.record.wait === 'approval') work.applyApproval(item, held, context, out);
+    }
+  }
+
+  /** Accepts a message: an input, a gated message that has passed the policy gate, or a retried dead letter. */
+  #acceptMessage(envelope: Envelope, context: Context, out: ColdEffects): void {
+    const work = this.#work;
+    const { address, takes, namesSenders } = this.#options;
+    const { id, time, correlation, causation, approvals, subject } = envelope;
+    const isWrapped = envelope.type === flow.TakeIntent.type || envelope.type === flow.TakeAnyIntent.type;
+    const { type, data } = isWrapped ? (envelope.data as flow.Take) : envelope;
+    const isOwn = envelope.source.startsWith(`${address}/${FLOW_ACTOR}`);
+    const contract = takes.some((one) => one.type === type) || work.offerers.has(type) ? work.contracts.get(type) : undefined;
+    // Index the message under its user now, because the journal keeps an input even if it is rejected below.
+    const { user } = withUser({ data: data as Json, correlation }, contract ?? {});
+    if (user !== undefined && !isOwn) linkToUser(user, 'message', id, out);
+    // A gated message must arrive under its own contract, not wrapped. Messages between agents are not accepted from outside.
+    if (isWrapped ? contract === undefined || contract.risk === 'gated' : contract === undefined && !isOwn)
+      return out.answer({
+        refused: `${type} is not an input of this flow${contract === undefined ? '' : ' unless it passes the policy gate'}`,
+      });
+    if (isWrapped && !contract!.check(data))
+      return out.answer({ refused: `${type} violates its contract: ${contract!.explain(data).join('; ')}` });
+    const options = envelope.source === address ? decodeInputOptions(subject) : undefined;
+    const to = subject.startsWith(ADDRESSED_PREFIX) ? subject.slice(ADDRESSED_PREFIX.length) : options?.to;
+    const offerers = work.offerers.get(type);
+    if (to !== undefined && offerers?.includes(to) !== true) return out.answer({ refused: `no agent ${to} offers ${type}` });
+    const ambiguity = isOwn || to !== undefined ? null : findAmbiguity(type, offerers);
+    if (ambiguity !== null) return out.answer({ refused: ambiguity });
+    const digest = isOwn ? null : idempotencyKeyDigest(contract!, envelope);
+    const first = digest === null ? undefined : work.items.withInputKey(digest);
+    // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
+    if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
+    // The chosen id belongs to a message of another contract. Reply with a checksum that cannot match, so that the sender sees a
+    // conflict.
+    if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
+    if (!isOwn) work.trackInput(correlation, context.now);
+    const person = sendingPerson(envelope, address);
+    if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
+    const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;
+    const [, only] = envelope.audience.split(`/${FLOW_ACTOR}/`);
+    const sender = options?.from ?? (only === undefined && namesSenders === true ? from : undefined);
+    const source = sender === undefined ? envelope.source : work.agentAddress(sender);
+    const inherited = { ...unpackTrace(envelope.traceparent), ...(isOwn ? userFromSession(envelope) : pickUser(options ?? {})) };
+    const message: FlowMessage = { id, type, data: data as Json, source, time, correlation, causation, approvals, ...inherited };
+    if (only === undefined) {
+      const receipt = digest === null ? id : makeReceipt(id, type, data as Json);
+      if (!isOwn) out.answer(receipt); // the host gives a duplicate the same reply, with the id of the first message
+      const inputKey = digest === null ? undefined : `${digest} ${receipt.split(' ')[1]}`;
+      return work.route(message, { from, only: to, resultId: isOwn ? undefined : id, inputKey, options }, context, out);
+    }
+    if (work.lines.has(only))
+      return work.recovery.retry(only, message, retriedResultId(envelope), host.retriedFrom(envelope), context, out);
+    work.recovery.storeDeadLetter(
+      only,
+      message,
+      { reason: 'not-found', detail: `this flow no longer has an agent ${only}` },
+      null,
+      context,
+      out,
+    );
+  }
+}
+
+/** A short hash of the input's idempotency key, or null if it has none. */
+function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | null {
+  return envelope.idempotencyKey === envelope.id ? null : sha256Hex(messageIdentityKey(contract, envelope)).slice(0, 24);
+}
+
+/**
+ * The id under which the result of a retried dead letter is stored. A dead letter of an input has it at the end of its
+ * idempotency key.
+ */
+function retriedResultId({ idempotencyKey }: Envelope): Id | undefined {
+  const id = idempotencyKey.split(' ')[2];
+  return id !== undefined && isId(id) ? id : undefined;
+}

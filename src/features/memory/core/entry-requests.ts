@@ -1,0 +1,390 @@
+/**
+ * The part of the memory actor that handles an agent's requests on individual memories: learn, record an episode, attend (add a
+ * short-lived `instant` memory), revise, archive, retract, erase, promote to a wider scope, refine a skill, and verify another
+ * agent's claim.
+ *
+ * It checks access, and takes the author from the request's sender. A memory's authority (the cap on its confidence, in
+ * thousandths) never exceeds that of its sources.
+ */
+import { memory } from '../../../core/contracts/index.ts';
+import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
+import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
+import { cappedAuthority } from '../trust/index.ts';
+import { isInstanceScope, isUserScope, mayRead, mayWrite, mayDelete, type Requester, resolveScopeName, baseScopeName } from './access.ts';
+import type { MemoryConfig } from './config.ts';
+import { REPLACES } from './consensus/group.ts';
+import { type EntryDraft, contentHash, YJS } from './entry-derivation.ts';
+import type { EntryScope, EntryChanges } from './entry-scope.ts';
+import { tombstoneKind } from './tombstones.ts';
+import { Erasures } from './erasures.ts';
+import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
+import { choosePartition } from './placement.ts';
+import { redact, sharedForm } from './redact.ts';
+import type { PolicyCheck } from './policy-check.ts';
+import type { ScopeRegistry } from './scope-registry.ts';
+import type { WriteResult } from './writer.ts';
+
+/** The default lifetime of an instant memory. */
+const INSTANT_TTL_MS: Millis = 600_000;
+const INSTANT_MAX = 64; // instant memories per agent instance; the oldest expires when there are more
+
+/** Changing one of these fields would invalidate the signatures of a consensus group. */
+const AGREED_FIELDS = ['text', 'subject', 'relation', 'object', 'validFrom', 'validTo', 'events', 'document'] as const;
+
+/** The content of a write request. Its `instance` has already been used to identify the sender, and `document` is in base64. */
+type EntryInput = Omit<EntryDraft, 'author' | 'document'> & { readonly instance?: string; readonly document?: string };
+
+export class EntryRequests implements MemoryPart {
+  readonly name = 'engram';
+  readonly rights: PolicyCheck;
+  readonly erasures: Erasures;
+  /** Whether the consensus group has replaced a memory. The actor sets this if there is a group. */
+  isReplaced: (id: string) => boolean = () => false;
+  readonly #scopes: ScopeRegistry;
+  readonly #config: MemoryConfig;
+  readonly #host: string;
+  readonly #primaryHost: (scope: string, now: Millis) => string | null;
+  /** By instance scope, the ids of its instant memories, oldest first. */
+  readonly #instants: Map<string, string[]> = new Map();
+
+  constructor(
+    scopes: ScopeRegistry,
+    config: MemoryConfig,
+    host: string,
+    rights: PolicyCheck,
+    primaryHost: (scope: string, now: Millis) => string | null,
+  ) {
+    this.rights = rights;
+    this.erasures = new Erasures(scopes, rights, host);
+    this.#scopes = scopes;
+    this.#config = config;
+    this.#host = host;
+    this.#primaryHost = primaryHost;
+  }
+
+  /** Whether erasure tasks are pending. */
+  get erasing(): boolean {
+    return this.erasures.busy;
+  }
+
+  get handles(): readonly MessageHandler[] {
+    return [
+      on(memory.LearnIntent, ({ type = 'semantic', scope, ...input }, incoming) =>
+        this.learn(incoming, scope ?? this.#config.defaultScopes[type], { ...input, type }),
+      ),
+      on(memory.ExperienceIntent, (data, incoming) => this.#experience(data, incoming)),
+      on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) => this.attend(incoming, text, incoming.now + keep, links)),
+      on(memory.ReviseIntent, ({ id, ...input }, incoming) =>
+        this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input),
+      ),
+      on(memory.RetractIntent, ({ id }, incoming) => this.#changeAsOwner(id, incoming, (scope) => scope.retract(id, incoming.now))),
+      on(memory.EraseIntent, (data, incoming) => this.#erase(data, incoming)),
+      on(memory.ArchiveIntent, ({ id, archived = true }, incoming) =>
+        !archived && this.isReadable(id, incoming.speaker) && this.isReplaced(id)
+          ? errorAnswer(
+              'denied',
+              `the consensus group has replaced ${id}: to restore it, propose it as the replacement of the current fact`,
+            )
+          : this.#change(id, incoming, (scope) => scope.archive(id, archived, incoming.now), {}),
+      ),
+      on(memory.PromoteIntent, (data, incoming) => this.#promote(data, incoming)),
+      on(memory.RefineIntent, (data, incoming) => this.#refine(data, incoming)),
+      on(memory.TriedIntent, ({ skill, succeeded }, incoming) =>
+        this.#change(
+          skill,
+          incoming,
+          (scope) => scope.change(skill, [{ field: succeeded ? 'succeeded' : 'failed', count: 1 }], incoming.now),
+          {},
+        ),
+      ),
+      on(memory.VerifyIntent, (data, incoming) => this.#verify(data, incoming)),
+    ];
+  }
+
+  load(record: StoredRecord, now: Millis, out: Effects): void {
+    const { table, value } = record;
+    this.erasures.load(record, now, out);
+    if (table !== memory.ENGRAM_TABLE) return;
+    const { id, scope, expires } = value as unknown as memory.EngramRecord;
+    if (expires !== null) this.#scheduleExpiry(id, scope, Math.max(now, expires), out);
+  }
+
+  changed(refreshed: Pick<EntryChanges, 'engrams' | 'gone'>, turn: Turn | null): void {
+    this.erasures.changed(refreshed, turn);
+  }
+
+  timer(key: string, turn: Turn): void {
+    if (this.erasures.timer(key, turn)) return;
+    const { now, out } = turn;
+    const id = key.slice(this.name.length + 1);
+    const scope = this.#scopes.findByEntryId(id);
+    if (scope === null) return;
+    if (tombstoneKind(scope, id) === null) this.#scopes.getForWrite(scope.name, out).retract(id, now);
+    const left = (this.#instants.get(scope.name) ?? []).filter((each) => each !== id);
+    if (left.length === 0) this.#instants.delete(scope.name);
+    else this.#instants.set(scope.name, left);
+  }
+
+  /** Returns the instant memories of an instance scope, newest first. */
+  attended(scope: string): readonly memory.EngramRecord[] {
+    const ids = this.#instants.get(scope) ?? [];
+    return ids.toReversed().flatMap((id) => this.#scopes.get(scope)?.read(id) ?? []);
+  }
+
+  /** Creates a memory in the scope `named`, with the sender as its author, if the sender may write there. */
+  learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
+    return isVerdict(input.relation) ? errorAnswer('invalid', DIRECT_VERDICT_MESSAGE) : this.#learn(incoming, named, input);
+  }
+
+  #learn(incoming: MessageTurn, named: string, input: EntryInput): memory.MemoryAnswer {
+    const { speaker: requester, now, out } = incoming;
+    const name = resolveScopeName(named, requester);
+    const refused = this.#checkWrite(requester, name, incoming);
+    if (refused !== null) return refused;
+    const draft = this.#draft(input, requester);
+    if ('ok' in draft) return draft;
+    const status = input.status ?? ((input.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
+    const { type = 'semantic', text = '', subject = null, tags = [] } = input;
+    const part = choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
+    const scope = this.#scopes.getForCreate(part, draft, out);
+    return toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft }, now));
+  }
+
+  /** Checks access, policy, the primary and the region. Returns the error, or null if the write is allowed. */
+  #checkWrite(requester: Requester, name: string, incoming: MessageTurn): memory.MemoryAnswer | null {
+    const { out, now } = incoming;
+    const settings = this.#scopes.settings(name);
+    if (!mayWrite(requester, name, settings)) return errorAnswer('denied', `${requester.name} may not write to ${name}`);
+    const denied = this.rights.refusal(incoming, name);
+    if (denied !== null) return denied;
+    const writer = settings.primary ? this.#primaryHost(name, now) : this.#host;
+    if (writer === null) return errorAnswer('unavailable', `no primary has been chosen for ${name} yet: retry shortly`);
+    if (writer !== this.#host) return errorAnswer('unavailable', `the primary of ${name} is ${writer}: send writes to that host`);
+    if (settings.region === null || settings.region === this.#config.region) return null;
+    out.audit({ kind: 'decision', body: { memory: 'region-refused', scope: name, region: settings.region, by: requester.name } });
+    return errorAnswer(
+      'region',
+      `${name} is restricted to region ${settings.region}, but this host is in ${this.#config.region ?? 'no region'}`,
+    );
+  }
+
+  /**
+   * Validates the content, and adds the author and the authority that the sources allow. Returns an error answer if it is
+   * invalid.
+   */
+  #draft(input: EntryInput, requester: Requester): EntryDraft | (memory.MemoryAnswer & { readonly ok: false }) {
+    if (input.status === 'verified') {
+      return errorAnswer('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
+    }
+    const authorities: number[] = [];
+    for (const id of input.sources ?? []) {
+      const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;
+      if (authority === null) return errorAnswer('not-found', `source ${id} does not exist, or ${requester.name} may not read it`);
+      authorities.push(authority);
+    }
+    const { document: text, ...plain } = input;
+    const document = text === undefined ? undefined : fromBase64(text);
+    if (document === null) return errorAnswer('invalid', 'the document is not valid base64');
+    return {
+      ...plain,
+      ...(document === undefined ? {} : { document }),
+      author: requester.name,
+      authority: cappedAuthority(Math.min(input.authority ?? 1000, this.#config.ceilings[requester.name] ?? 1000), authorities),
+    };
+  }
+
+  /**
+   * Returns the memory, or null if it is missing or the sender may not read it. The two cases look the same, so that nothing
+   * leaks.
+   */
+  readIfAllowed(id: string, requester: Requester): memory.EngramRecord | null {
+    return this.#readableScope(id, requester)?.read(id) ?? null;
+  }
+
+  isReadable(id: string, requester: Requester): boolean {
+    const scope = this.#scopes.findScopeName(id);
+    return scope !== null && mayRead(requester, scope, this.#scopes.settings(scope));
+  }
+
+  #readableScope(id: string, requester: Requester): EntryScope | null {
+    const scope = this.#scopes.findByEntryId(id);
+    return scope !== null && mayRead(requester, scope.name, this.#scopes.settings(scope.name)) ? scope : null;
+  }
+
+  #change(id: string, incoming: MessageTurn, write: (scope: EntryScope, draft: EntryDraft) => WriteResult, input: EntryInput): memory.MemoryAnswer {
+    const { speaker: requester, out } = incoming;
+    const known = this.readIfAllowed(id, requester);
+    if (known === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (isVerdict(input.relation) || (isVerdict(known.relation) && Object.keys(input).length > 0)) return errorAnswer('invalid', DIRECT_VERDICT_MESSAGE);
+    const { name } = this.#scopes.findByEntryId(id)!;
+    const refused = this.#checkWrite(requester, name, incoming);
+    if (refused !== null) return refused;
+    if (this.#scopes.findByEntryId(id)!.readPermission(id) === 'read' && Object.keys(input).length > 0) {
+      return errorAnswer('denied', `${id} was shared read-only: learn a new memory that lists it in sources`);
+    }
+    const isSigned =
+      AGREED_FIELDS.some((field) => input[field] !== undefined) || input.links?.some(({ kind }) => kind === REPLACES);
+    if (isSigned === true && this.#scopes.findByEntryId(id)!.isGoverned) {
+      return errorAnswer(
+        'denied',
+        `the consensus group decides what ${id} says: propose a memory that replaces it, with learnWithConsensus`,
+      );
+    }
+    // Without the merge function, this write would replace all concurrent edits of the document.
+    if (input.document !== undefined && !this.#scopes.hasFold(YJS)) {
+      return errorAnswer('invalid', 'this host cannot merge documents: pass the yjs option to openMemory');
+    }
+    const draft = this.#draft(input, requester);
+    if ('ok' in draft) return draft;
+    const scope = this.#scopes.getForWrite(name, out);
+    return toWriteAnswer(scope, write(scope, draft));
+  }
+
+  /** Applies a write that only the memory's author, a federation leader or an operator of this host may make. */
+  #changeAsOwner(id: string, incoming: MessageTurn, write: (scope: EntryScope) => WriteResult): memory.MemoryAnswer {
+    const { speaker: requester } = incoming;
+    const entry = this.readIfAllowed(id, requester);
+    if (entry === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (!mayDelete(requester, entry.author, this.#scopes.settings(entry.scope))) {
+      return errorAnswer('denied', `${id} belongs to ${entry.author}: learn your own version, or ask a federation leader`);
+    }
+    return this.#change(id, incoming, write, {});
+  }
+
+  /** Erases a memory. This also works on a withdrawn one, whose text is still in the log. */
+  #erase({ id, reason = '', copies = true }: Data<typeof memory.EraseIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, out } = incoming;
+    const scope = this.#readableScope(id, requester);
+    const entry = scope?.read(id) ?? null;
+    if (scope === null || (entry === null && !(copies && this.erasures.hasRemains(scope, id)))) {
+      return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    }
+    const author = entry?.author ?? (scope.wasCreatedBy(id, requester.name) ? requester.name : 'another agent');
+    // An end user's memories belong to all agents that act for them.
+    if (!isUserScope(scope.name) && !mayDelete(requester, author, this.#scopes.settings(scope.name))) {
+      return errorAnswer('denied', `${id} belongs to ${author}: ask its author or a federation leader to erase it`);
+    }
+    const refused = this.#checkWrite(requester, scope.name, incoming);
+    if (refused !== null) return refused;
+    const { written, kept } = this.erasures.begin(scope.name, id, copies, requester, incoming);
+    const answer = toWriteAnswer(scope, written);
+    if (!answer.ok) return answer;
+    out.audit({ kind: 'decision', body: { memory: 'erased', id, by: requester.name, reason } });
+    return kept.length === 0 ? answer : { ...answer, kept };
+  }
+
+  #experience(
+    { scope, episode, events, text, ...input }: Data<typeof memory.ExperienceIntent>,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
+    if (episode !== undefined) {
+      const more = { ...input, events, ...(text === undefined ? {} : { text }) };
+      return this.#change(episode, incoming, (into, draft) => into.update(episode, draft, incoming.now), more);
+    }
+    const content = { ...input, events, type: 'episodic', text: text ?? events[0]!.text } as const;
+    return this.learn(incoming, scope ?? this.#config.defaultScopes.episodic, content);
+  }
+
+  attend(incoming: MessageTurn, text: string, expires: Millis, links: readonly memory.Link[] = []): memory.MemoryAnswer {
+    const answer = this.learn(incoming, 'instance', { type: 'instant', text, links, expires });
+    if (answer.ok) this.#scheduleExpiry(answer.id!, answer.scope!, expires, incoming.out);
+    return answer;
+  }
+
+  /** Tracks an instant memory and schedules its expiry. */
+  #scheduleExpiry(id: string, scope: string, at: Millis, out: Effects): void {
+    const ids = [...(this.#instants.get(scope) ?? []), id];
+    this.#instants.set(scope, ids);
+    out.timer(`${this.name}/${id}`, at);
+    // Over the limit: expire the oldest one now.
+    if (ids.length > INSTANT_MAX) out.timer(`${this.name}/${ids[0]!}`, 0);
+  }
+
+  /**
+   * Copies a memory to a wider scope and records its origin. It cannot be moved, because logs and permissions belong to a scope.
+   */
+  #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const from = this.readIfAllowed(id, incoming.speaker);
+    if (from === null) return errorAnswer('not-found', `there is no memory ${id} that ${incoming.speaker.name} may read`);
+    const denied = this.rights.refusal(incoming, from.scope);
+    if (denied !== null) return denied;
+    const to = resolveScopeName(scope, incoming.speaker);
+    if (isInstanceScope(to)) return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
+    const region = this.#scopes.settings(from.scope).region;
+    if (region !== null && this.#scopes.settings(to).region !== region) {
+      incoming.out.audit({ kind: 'decision', body: { memory: 'region-refused', id, scope: to, region, by: incoming.speaker.name } });
+      return errorAnswer('region', `${id} is restricted to region ${region}, but ${to} may be replicated outside it`);
+    }
+    return this.learn(incoming, to, toCopyInput(transform === undefined ? from : redacted(from, transform)));
+  }
+
+  #refine({ skill, ...input }: Data<typeof memory.RefineIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const before = this.readIfAllowed(skill, incoming.speaker);
+    if (before?.type !== 'procedural') return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
+    const first = this.#scopes.findByEntryId(skill)!.firstVersionId(skill);
+    const { subject, relation, object, tags } = before;
+    const content = { subject, relation, object, tags, ...input, type: 'procedural', refines: [skill, first] } as const;
+    return this.learn(incoming, before.scope, content);
+  }
+
+  /** Stores a verification as an ordinary memory and updates the claim's status. An author cannot verify their own claim. */
+  #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester, now, out } = incoming;
+    const claim = this.readIfAllowed(id, requester);
+    if (claim === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (claim.author === requester.name) return errorAnswer('denied', `${id} is your own memory: another agent must verify it`);
+    const relation = holds ? TRUST_HOLDS : TRUST_FAILS;
+    const verdict = { type: 'semantic', text: check, subject: claim.author, relation, object: id } as const;
+    const answer = this.#learn(incoming, claim.scope, verdict);
+    if (!answer.ok) return answer;
+    const status = holds ? 'verified' : 'assumed';
+    if (claim.status !== status) {
+      const scope = this.#scopes.getForWrite(claim.scope, out);
+      scope.change(id, [{ field: 'status', set: [status, contentHash(claim)] }], now);
+    }
+    return answer;
+  }
+}
+
+/** The relations of verifications that confirm and refute a claim. The subject is the claim's author, and the object its id. */
+export const TRUST_HOLDS = 'trust:holds';
+export const TRUST_FAILS = 'trust:fails';
+const DIRECT_VERDICT_MESSAGE = 'a verification cannot be written directly: call verify() on a memory of another agent';
+
+export function isVerdict(relation: string | null | undefined): boolean {
+  return relation === TRUST_HOLDS || relation === TRUST_FAILS;
+}
+
+/**
+ * The relation by which an agent vouches for another. The subject is the other agent, and the object is the trust in thousandths.
+ */
+export const TRUST_VOUCH = 'trust:vouch';
+
+/**
+ * Returns the content for a copy in another scope, with its origin. The name of an instance scope is private, so it is left out.
+ */
+export function toCopyInput(from: memory.EngramRecord): EntryInput {
+  const { id, scope, type, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events, document } =
+    from;
+  const origin = isInstanceScope(scope) ? id : `${scope}#${id}`;
+  const copyType = type === 'instant' ? 'semantic' : type;
+  const input = { type: copyType, text, subject, relation, object, confidence, validFrom, validTo, tags, links, events };
+  return { ...input, ...(document === null ? {} : { document }), origin, sources: [id] };
+}
+
+function redacted(from: memory.EngramRecord, transform: memory.Transform): memory.EngramRecord {
+  const { document = null, ...rest } = redact(sharedForm(from), transform);
+  return { ...from, ...rest, scope: isInstanceScope(from.scope) ? from.scope : rest.scope, document };
+}
+
+export function toWriteAnswer(scope: EntryScope, written: WriteResult): memory.MemoryAnswer {
+  if (written.ok) return { ok: true, id: scope.entryId(written.record), scope: scope.name, token: scope.entryId(written.dot) };
+  return errorAnswer(REASONS[written.reason] ?? 'invalid', written.message);
+}
+
+const REASONS: Readonly<Partial<Record<string, memory.MemoryRefusal>>> = {
+  'no-record': 'not-found',
+  frozen: 'frozen',
+  sealed: 'unavailable',
+  quota: 'over-quota',
+};

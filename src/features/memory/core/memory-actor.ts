@@ -1,0 +1,385 @@
+/**
+ * The `memory` actor. It owns the memories of one host's agents, in scopes that other hosts may replicate, and routes each input
+ * to the part that handles it (see `actor-part.ts`).
+ *
+ *   message ─▶ part ─▶ operations in a scope ─┐
+ *   another replica ─▶ operations ────────────┴─▶ state ─▶ changed entries ─▶ records, trust, conflicts ─▶ listeners
+ *
+ * Its tables include the operations (`log`), the memory entries derived from them (`entry`), marks for entries that are still to
+ * be derived (`unshown`), scope settings (`scope`), peers' progress (`held`), and open conflicts, shares and questions. `log` and
+ * `entry` are read on demand (see `scope-registry.ts`). Pending recalls and in-memory indexes are not durable. The search index is
+ * outside the actor and reads the `entry` table.
+ *
+ * Writes are ordered by causality first and by timestamp second. Trust is applied when a memory is read.
+ */
+import { memory } from '../../../core/contracts/index.ts';
+import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
+import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
+import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, parseRequester } from './access.ts';
+import { Certificates, createQuorumCheck } from './certificates.ts';
+import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
+import { inMemoryRecordSource } from './cold-source.ts';
+import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
+import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
+import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
+import { type Group, buildProposal } from './consensus/group.ts';
+import { Consolidation } from './consolidation.ts';
+import { ConflictResolver } from './conflict-resolution.ts';
+import { EntryRequests, isVerdict } from './entry-requests.ts';
+import { unerasedIds } from './tombstones.ts';
+import { Federations, type FederationView } from './federations.ts';
+import { KeyBoxes } from './group-keys.ts';
+import { Imports } from './imports.ts';
+import { DeferredEffects } from './deferred-effects.ts';
+import { ScopeLoader } from './load-requests.ts';
+import type { MessageHandler, MemoryPart, Turn } from './actor-part.ts';
+import { PrimaryElection } from './primary-election.ts';
+import { Recalls } from './recalls.ts';
+import { Relay, type RelayJobs } from './relay.ts';
+import { Replicas, type ReplicaProblem } from './replicas.ts';
+import { PolicyCheck } from './policy-check.ts';
+import { ScopeRegistry } from './scope-registry.ts';
+import { type Offer, offerKey, Shares } from './shares.ts';
+import type { Transfer } from './snapshot-transfers.ts';
+import { DirectMessages } from './direct-messages.ts';
+import { type PeerState, PeerSync } from './peer-sync.ts';
+import { TrustEvidence } from './trust-evidence.ts';
+import type { CustomFold } from './record-view.ts';
+import { readScopes } from './dormant-scopes.ts';
+
+export interface MemoryOptions {
+  readonly crypto: Crypto;
+  /** The key pair that signs the writes of this host's agents. */
+  readonly keys: KeyPair;
+  /** This host's address: `host:<realm>/<host>`. */
+  readonly host: string;
+  /** A secret shared by all hosts of a realm. It salts the digests that replicas compare. */
+  readonly secret?: Uint8Array;
+  /**
+   * A random 32-bit number, new for each instance of the actor. Without it, copies of one store that write in the same second
+   * fork their logs.
+   */
+  readonly epochSeed?: number;
+  /** The host's policy gate, which is asked about each request and scope. */
+  readonly gate?: Gate;
+  readonly config?: Partial<MemoryConfig>;
+  /** Custom merge functions by name. The one named `YJS` merges documents. */
+  readonly folds?: ReadonlyMap<string, CustomFold>;
+  /**
+   * This actor's committed records. If given, scopes, logs and memories are read on demand. Otherwise `load` must be given all
+   * records.
+   */
+  readonly stored?: RecordSource;
+  /** Whether peers are contacted only on request, so that replicated scopes can also be loaded on demand. */
+  readonly isOffline?: boolean;
+  /** The jobs that sync with shared stores. */
+  readonly relay?: RelayJobs | undefined;
+  /** The consensus group for universal memories. It replaces the `voters`, `quorum` and `arbiter` settings. */
+  readonly group?: Group | null;
+}
+
+/** The read-only queries that the actor answers. */
+export type MemoryQuestion =
+  | { readonly ask: 'engram'; readonly id: string }
+  /** One page of up to a hundred items, starting after the key `after`. */
+  | { readonly ask: 'conflicts' | 'scopes' | 'peers' | 'offers'; readonly after?: string }
+  /** Up to a hundred problems with peers and authors, such as forks and exceeded quotas. */
+  | { readonly ask: 'troubles' }
+  | { readonly ask: 'federations' }
+  /** The ids of a scope's memories that are not erased, including withdrawn ones. */
+  | { readonly ask: 'unerased'; readonly scope: string }
+  /** In a consensus group, a proposal's status (`proposalStatus`), or the memories decided for one fact (`chain`). */
+  | { readonly ask: 'standing'; readonly id: string }
+  | { readonly ask: 'chain'; readonly question: string }
+  /** Snapshots that are being sent, received or merged. */
+  | { readonly ask: 'transfers' }
+  /** Background work: `showing` while entries are being derived or erased, `cutting` during compaction, otherwise null. */
+  | { readonly ask: 'busy' }
+  /**
+   * Creates a checkpoint of the scope, or compares the scope with the checkpoint `of`. Takes O(memories) time, so use a separate
+   * instance of the actor.
+   */
+  | { readonly ask: 'checkpoint'; readonly scope: string; readonly of?: Uint8Array };
+
+export type MemoryReply =
+  | Uint8Array
+  | ReturnType<typeof compareCheckpoint>
+  | 'showing'
+  | 'cutting'
+  | memory.EngramRecord
+  | ProposalStatus
+  | null
+  | readonly memory.Conflict[]
+  | readonly string[]
+  | readonly PeerState[]
+  | readonly Offer[]
+  | readonly ReplicaProblem[]
+  | readonly Transfer[]
+  | readonly FederationView[];
+
+const PAGE = 100;
+const BACKLOG_TIMER = 'more'; // the timer that derives entries in turns of their own, since applying received operations fills a turn
+
+export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryReply> {
+  readonly name: string = memory.MEMORY_ROOM;
+  readonly recordVersion: number = RECORD_VERSION;
+  readonly coldTables: readonly string[];
+  readonly contracts: readonly Contract[];
+  readonly #scopes: ScopeRegistry;
+  readonly #conflicts: ConflictResolver;
+  readonly #entries: EntryRequests;
+  readonly #shares: Shares;
+  readonly #federations: Federations;
+  readonly #recalls: Recalls;
+  readonly #replicas: Replicas;
+  readonly #relay: Relay | null;
+  readonly #syncs: PeerSync;
+  readonly #agreements: Agreements | null;
+  readonly #parts: readonly MemoryPart[];
+  readonly #handles: ReadonlyMap<string, MessageHandler>;
+  readonly #operators: ReadonlySet<string>;
+  readonly #host: string;
+  readonly #keys: KeyPair;
+  readonly #stored: RecordSource | undefined;
+  readonly #deferred: DeferredEffects = new DeferredEffects();
+  /** By scope, stored records that the parts get only once the scope is loaded, because handling them earlier would load it. */
+  readonly #deferredRecords: Map<string, StoredRecord[]> = new Map();
+  /** When the `BACKLOG_TIMER` timer is due, or null if it is not set. */
+  #backlogDue: Millis | null = null;
+
+  constructor({
+    crypto: primitives,
+    keys,
+    host,
+    secret = utf8('no scope has another replica'),
+    epochSeed,
+    gate,
+    config = {},
+    folds = new Map(),
+    stored,
+    isOffline = false,
+    relay,
+    group = null,
+  }: MemoryOptions) {
+    const full = { ...DEFAULTS, ...config };
+    const problem = configProblem(full);
+    assert(problem === null, `invalid memory configuration: ${problem}`);
+    const ceiling = (author: string): number => full.ceilings[author] ?? 1000;
+    const voting = group === null ? full : { voters: group.members.map(({ key }) => key), quorum: group.quorum };
+    const groupStatement =
+      group === null ? undefined : (entry: memory.EngramRecord): Uint8Array => fromHex(buildProposal(group, entry).statement)!;
+    const certified = createQuorumCheck(voting, keys.publicKey, relay !== undefined);
+    const rules = { conflicts: full.conflicts, functional: new Set(full.functional), ceiling, certified, groupStatement };
+    this.#stored = stored;
+    this.coldTables = stored === undefined ? [] : ['log', memory.ENGRAM_TABLE, 'scope', SUMMARY_TABLE];
+    this.#host = host;
+    this.#keys = keys;
+    this.#operators = new Set([host, ...full.operators]);
+    const policy = new PolicyCheck(gate ?? null);
+    const boxes = new KeyBoxes(primitives, keys);
+    this.#scopes = new ScopeRegistry(
+      {
+        crypto: primitives,
+        keys,
+        secret,
+        boxes,
+        epochSeed,
+        residents: full.operators.filter((each) => each.startsWith('agent:')),
+        voters: voting.voters,
+        quota: full.quota,
+        rules,
+        folds,
+        isLazy: (name, settings) =>
+          stored !== undefined && !settings.primary && (isOffline || eligibleHosts(name, settings).length === 0),
+        deferred: this.#deferred.out,
+        onLoaded: (name, wasDormant) => this.#onScopeLoaded(name, wasDormant),
+      },
+      stored ?? inMemoryRecordSource([]),
+    );
+    this.#conflicts = new ConflictResolver(this.#scopes, full, host, keys.publicKey, policy);
+    const primaries = full.arbiter === 'register' ? new PrimaryElection(host, full.syncEvery) : null;
+    const salt = hex(primitives.hash(concat(utf8('skein memory salt fingerprint 1'), secret)).subarray(0, 8));
+    this.#syncs = new PeerSync(this.#scopes, host, full.syncEvery, policy, primaries, salt);
+    const entries = (this.#entries = new EntryRequests(this.#scopes, full, host, policy, (scope, now) =>
+      this.#syncs.currentPrimary(scope, now),
+    ));
+    const federations = (this.#federations = new Federations(this.#scopes, this.#syncs, full, host, keys.publicKey, boxes));
+    this.#shares = new Shares(this.#scopes, entries, federations);
+    const trust = new TrustEvidence(full, federations, this.#scopes);
+    this.#replicas = new Replicas(this.#scopes, full, this.#syncs, host);
+    this.#recalls = new Recalls(this.#scopes, entries, trust, this.#replicas, group !== null);
+    this.#agreements = group === null ? null : new Agreements(this.#scopes, group, host, primitives, keys);
+    entries.isReplaced = (id) => this.#agreements?.isReplaced(id) === true;
+    this.#relay =
+      relay === undefined ? null : new Relay(this.#scopes, relay, (name, turn) => this.#replicas.onScopeReplaced(name, turn));
+    this.#parts = [
+      entries,
+      federations,
+      trust,
+      this.#conflicts,
+      this.#recalls,
+      this.#syncs,
+      this.#replicas,
+      new Consolidation(this.#scopes, entries),
+      new Imports(this.#scopes, entries),
+      this.#shares,
+      new DirectMessages(entries, federations),
+      new ScopeLoader(this.#scopes, (scope, turn) => this.#replicas.onScopeChanged(scope, turn)),
+      this.#agreements ?? new Certificates(this.#scopes, full, primitives, keys),
+      ...(primaries === null ? [] : [primaries]),
+      ...(this.#relay === null ? [] : [this.#relay]),
+    ];
+    const handles = this.#parts.flatMap((each) => each.handles);
+    this.#handles = new Map(handles.map((each) => [each.contract.type, each]));
+    this.contracts = handles.map(({ contract }) => contract);
+  }
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+    const cold = this.#stored === undefined ? null : readScopes(this.#stored);
+    const all = [...records, ...(cold?.records ?? [])];
+    const stored = this.#stored ?? inMemoryRecordSource(all);
+    this.#scopes.now = now;
+    const watched = this.#scopes.load(all, stored, cold);
+    this.#deferred.drain(out);
+    const table = memory.ENGRAM_TABLE;
+    const read = watched.map((each) => ({ table, key: each.id, version: RECORD_VERSION, value: each as unknown as Json }));
+    for (const record of [...read, ...all.filter((each) => each.table !== table)]) {
+      const scope = requiredScope(record);
+      if (scope === null || this.#scopes.isLoaded(scope)) for (const part of this.#parts) part.load?.(record, now, out);
+      else this.#deferredRecords.set(scope, [...(this.#deferredRecords.get(scope) ?? []), record]);
+    }
+    const entries = withVerifiedClaims(watched, stored);
+    for (const part of this.#parts) part.changed?.({ engrams: entries, gone: [] }, null);
+    this.#agreements?.start(now, out);
+    this.#deferred.drain(out);
+    this.#scheduleBacklog(now, out);
+  }
+
+  handle(input: ActorInput, ctx: Context, out: Effects): void {
+    const turn = { now: ctx.now, ctx, out: routeThroughHost(out, this.#host) };
+    this.#scopes.now = ctx.now;
+    this.#deferred.drain(turn.out);
+    if (input.kind === 'message') {
+      const envelope = withHostSource(input.envelope);
+      const { instance } = envelope.data as { readonly instance?: string };
+      const requester = parseRequester(envelope.source, instance, this.#operators);
+      const answer = this.#handles.get(envelope.type)!.handle(envelope.data as never, { ...turn, speaker: requester, envelope });
+      if (answer !== null) {
+        this.#relay?.recordClaim(envelope, answer, turn);
+        out.answer(answer);
+      }
+    } else {
+      const part = this.#parts.find(({ name }) => input.key.startsWith(`${name}/`));
+      if (input.kind === 'timer') part?.timer?.(input.key, turn);
+      else part?.outcome?.(input.key, input.outcome, turn);
+    }
+    const deriveBacklog = input.kind === 'timer' && input.key === BACKLOG_TIMER;
+    if (deriveBacklog) this.#backlogDue = null;
+    this.#flush(turn, deriveBacklog);
+  }
+
+  query(question: MemoryQuestion): MemoryReply {
+    if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
+    if (question.ask === 'unerased')
+      return [this.#scopes.get(question.scope)].flatMap((one) => (one === null ? [] : unerasedIds(one)));
+    if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE);
+    if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE);
+    if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
+    if (question.ask === 'standing') return this.#agreements?.proposalStatus(question.id) ?? null;
+    if (question.ask === 'chain') return this.#agreements?.chain(question.question) ?? [];
+    if (question.ask === 'busy' && (this.#replicas.merging || this.#agreements?.isJoining === true)) return 'showing';
+    if (question.ask === 'busy')
+      return this.#scopes.hasPendingWork || this.#entries.erasing ? 'showing' : this.#replicas.busy ? 'cutting' : null;
+    if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE);
+    const { after = '' } = question;
+    if (question.ask === 'peers') return this.#syncs.peers(after, PAGE);
+    if (question.ask === 'scopes') return page(this.#scopes.names(), after, (each) => each);
+    if (question.ask === 'offers') return page(this.#shares.offers(), after, offerKey);
+    return page(this.#conflicts.conflicts(), after, ({ id }) => id);
+  }
+
+  #checkpoint(name: string, expected: Uint8Array | undefined): MemoryReply {
+    const scope = this.#scopes.get(name)?.scope;
+    if (scope === undefined) return null;
+    if (expected === undefined) return encodeCheckpoint(makeCheckpoint(scope, this.#keys));
+    const checkpoint = decodeCheckpoint(expected);
+    return checkpoint === null ? 'forged' : compareCheckpoint(scope, checkpoint);
+  }
+
+  /**
+   * Ends a turn: stores the changed scopes, and notifies the parts of changed entries and conflicts. With `deriveBacklog`, also derives a
+   * batch of the backlog.
+   */
+  #flush(turn: Turn, deriveBacklog: boolean): void {
+    this.#deferred.drain(turn.out);
+    const all = this.#scopes.flush(turn.now, turn.out, deriveBacklog);
+    for (const { scope, engrams: entries, gone, opened, closed, moved, whole } of all) {
+      for (const part of this.#parts) part.changed?.({ engrams: entries, gone }, turn);
+      if (moved) {
+        this.#syncs.onScopeChanged(scope, turn);
+        this.#replicas.onScopeChanged(scope.name, turn);
+      }
+      if (opened.length + closed.length > 0) this.#conflicts.onConflictsChanged(scope, opened, closed, turn);
+      if (whole) this.#conflicts.closeStale(scope, turn);
+    }
+    if (all.length > 0) this.#recalls.resumeWaiting(turn);
+    this.#deferred.drain(turn.out);
+    this.#scheduleBacklog(turn.now, turn.out);
+  }
+
+  #onScopeLoaded(scope: string, wasDormant: boolean): void {
+    const records = this.#deferredRecords.get(scope) ?? [];
+    this.#deferredRecords.delete(scope);
+    if (wasDormant) records.push({ table: 'scope', key: scope, version: RECORD_VERSION, value: DEFAULT_SCOPE_SETTINGS as unknown as Json });
+    for (const record of records) for (const part of this.#parts) part.load?.(record, this.#scopes.now, this.#deferred.out);
+  }
+
+  #scheduleBacklog(now: Millis, out: Effects): void {
+    const next = this.#scopes.nextFlushAt(now);
+    // Never postpone a timer that is already set, or constant input would starve the backlog.
+    if (next === null || (this.#backlogDue !== null && this.#backlogDue <= next)) return;
+    this.#backlogDue = next;
+    out.timer(BACKLOG_TIMER, next);
+  }
+}
+
+/**
+ * Sends messages for agents to `<host>/<agent>`, where this host's clients listen. A bare agent address could be routed to
+ * another host.
+ */
+function routeThroughHost(out: Effects, host: string): Effects {
+  const readdress = ({ audience, ...draft }: Draft): Draft => ({
+    ...draft,
+    audience: audience.startsWith('agent:') ? `${host}/${audience}` : audience,
+  });
+  return { ...out, send: (draft) => out.send(readdress(draft as Draft)) };
+}
+
+/** Returns the scope whose logs the parts need to handle this record, or null. */
+function requiredScope({ table, key }: StoredRecord): string | null {
+  if (table === 'held') return key.slice(key.indexOf(' ') + 1);
+  return table === 'scope' ? key : null;
+}
+
+/** Adds the memories that verifications refer to, so that evaluating a verification does not load their scope. */
+function withVerifiedClaims(watched: readonly memory.EngramRecord[], stored: RecordSource): readonly memory.EngramRecord[] {
+  const entries = new Map(watched.map((each) => [each.id, each]));
+  for (const { relation, object } of watched) {
+    if (!isVerdict(relation) || object === null || entries.has(object)) continue;
+    const claim = stored.get(memory.ENGRAM_TABLE, object) as unknown as memory.EngramRecord | null;
+    if (claim !== null) entries.set(object, claim);
+  }
+  return [...entries.values()];
+}
+
+function page<T>(all: Iterable<T>, after: string, getKey: (each: T) => string): readonly T[] {
+  const left = [...all].filter((each) => getKey(each) > after);
+  return left.toSorted((a, b) => (getKey(a) < getKey(b) ? -1 : 1)).slice(0, PAGE);
+}
+
+/** Shortens the source `host:<realm>/<host>/<actor>` to the host's address, because replicas and reply targets are hosts. */
+function withHostSource(envelope: Envelope): Envelope {
+  const host = /^host:[^/]+\/[^/]+(?=\/)/.exec(envelope.source);
+  return host === null ? envelope : { ...envelope, source: host[0] };
+}

@@ -1,0 +1,53 @@
+/**
+ * Builds the repository context in the prompt of Skein's own model agent. The prefix is made from the run's base commit, so it is
+ * identical for every task, machine and session, and a model server can cache it. The delta, which follows the task, describes
+ * what has landed since.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { resolveContextSettings, parseModelArgv } from '../io/model/model-config.ts';
+import type { Briefing } from '../io/activity-dependencies.ts';
+import { changeLines } from '../io/results-text.ts';
+import { direct } from '../../../../runtime/embedded/index.ts';
+import { GitObjects, isCredentialFile } from './git-objects.ts';
+import { describeChange } from './landed-changes.ts';
+import { repositoryMap } from './repository-map.ts';
+import { skillsText } from './skills-text.ts';
+
+const EMPTY_BRIEFING: Briefing = { prefix: '', delta: '' };
+
+/** `mask` hides the secrets that the run passes to its programs. */
+export function briefings(mask: (text: string) => string): (payload: work.AgentPayload) => Promise<Briefing> {
+  const prefixes = new Map<string, Promise<string>>();
+  return async ({ agent, commits, repository }) => {
+    const model = parseModelArgv(agent.argv);
+    if (commits === undefined || model === null) return EMPTY_BRIEFING;
+    const { map, share } = resolveContextSettings(model);
+    const objects = await GitObjects.open({ exec: direct }, repository);
+    // A remote worker may lack the run's base commit, if the branch was moved to a history without it.
+    if (!share || !(await objects.hasCommit(commits.run)))
+      return { prefix: '', delta: mask(await repositoryOverview(objects, commits.attempt, map)) };
+    const key = `${commits.run} ${map}`;
+    if (!prefixes.has(key)) prefixes.set(key, repositoryOverview(objects, commits.run, map));
+    const prefix = await prefixes.get(key)!.catch((error: unknown) => {
+      prefixes.delete(key);
+      throw error;
+    });
+    return { prefix: mask(prefix), delta: map === 0 ? '' : mask(await changesSince(objects, commits)) };
+  };
+}
+
+/** Returns the repository map and the skills of a commit. */
+export async function repositoryOverview(objects: GitObjects, commit: string, mapChars: number): Promise<string> {
+  const files = await objects.files(commit);
+  const parts = [mapChars === 0 ? '' : await repositoryMap(objects, files, mapChars), await skillsText(objects, files)];
+  return parts.filter((part) => part !== '').join('\n\n');
+}
+
+/** Describes the changes that outdate the map: added and removed files, and changed declarations. */
+async function changesSince(objects: GitObjects, { run, attempt }: NonNullable<work.AgentPayload['commits']>): Promise<string> {
+  if (run === attempt) return '';
+  const [versions = []] = await objects.changes([attempt], run);
+  const shown = versions.filter(({ path }) => !isCredentialFile(path));
+  const lines = changeLines(await describeChange(objects, shown, true));
+  return lines.length === 0 ? '' : ['Changes that have landed since the repository map was made:', ...lines].join('\n');
+}

@@ -1,0 +1,86 @@
+/**
+ * Summarizes what commits changed, for the prompts of later tasks: their files, and the declarations that were added, changed or
+ * removed.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { WorkTable } from '../../activity-options.ts';
+import { findDeclarations, hasDeclarations } from './declarations.ts';
+import { type FileVersions, GitObjects } from './git-objects.ts';
+
+const SOURCES_MAX = 500; // further files are listed or counted without their signatures
+const FILES_CHARS_MAX = 2_500;
+const SIGNATURES_CHARS_MAX = 4_000;
+const ENTRY_CHARS = 40; // the overhead of an entry's field names and status
+
+/**
+ * Wraps the landing activity so that its result includes a summary of each landed commit, which the task's record then stores.
+ */
+export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['work.land'] {
+  return async (payload, io) => {
+    const result = await land(payload, io);
+    const commits = result.commits ?? [];
+    if (commits.length === 0) return result;
+    try {
+      const objects = await GitObjects.open(io, payload.repository);
+      const changes = await Promise.all((await objects.changes(commits)).map((files) => describeChange(objects, files)));
+      return { ...result, changes };
+    } catch {
+      return result; // the branch has already moved, so do not fail; the task's result falls back to the attempt's files
+    }
+  };
+}
+
+/**
+ * Summarizes one change. Files with changed declarations come first, and what exceeds the limits is only counted. With
+ * `onlyOutline`, a modified file whose declarations are unchanged is left out.
+ */
+export async function describeChange(
+  objects: GitObjects,
+  all: readonly FileVersions[],
+  onlyOutline = false,
+): Promise<work.LandedChange> {
+  const sources = all.filter(({ path }) => hasDeclarations(path)).slice(0, SOURCES_MAX);
+  const texts = await objects.texts(sources.flatMap(({ before, after }) => [before ?? [], after ?? []].flat()));
+  const found = new Map<string, work.ChangedSignature[]>();
+  for (const { path, before, after } of sources) {
+    const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
+    if (was !== undefined && now !== undefined) found.set(path, changedSignatures(path, was, now));
+    // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
+    await nextTurn();
+  }
+  const isSame = ({ path, status }: FileVersions): boolean =>
+    status === 'modified' && (!hasDeclarations(path) || found.get(path)?.length === 0);
+  const rank = (file: FileVersions): number => ((found.get(file.path)?.length ?? 0) > 0 ? 0 : isSame(file) ? 2 : 1);
+  const ordered = all.filter((file) => !onlyOutline || !isSame(file)).toSorted((a, b) => rank(a) - rank(b));
+  const files = takeWithinChars(FILES_CHARS_MAX, ordered, ({ path }) => path.length);
+  const listed = files.flatMap(({ path }) => found.get(path) ?? []);
+  const signatures = takeWithinChars(SIGNATURES_CHARS_MAX, listed, ({ path, signature }) => path.length + signature.length);
+  return {
+    files: files.map(({ path, status }) => ({ path, status })),
+    filesOmitted: ordered.length - files.length,
+    signatures,
+    signaturesOmitted: [...found.values()].flat().length - signatures.length,
+  };
+}
+
+function changedSignatures(path: string, before: string, after: string): work.ChangedSignature[] {
+  const [was, now] = [findDeclarations(path, before), findDeclarations(path, after)];
+  const [old, current] = [new Set(was.map(({ signature }) => signature)), new Set(now.map(({ signature }) => signature))];
+  const gone = was.filter(({ signature }) => !current.has(signature));
+  const fresh = now.filter(({ signature }) => !old.has(signature));
+  const [goneNames, freshNames] = [new Set(gone.map(({ name }) => name)), new Set(fresh.map(({ name }) => name))];
+  return [
+    ...fresh.map(({ name, signature }) => ({
+      path,
+      status: goneNames.has(name) ? ('changed' as const) : ('added' as const),
+      signature,
+    })),
+    ...gone.filter(({ name }) => !freshNames.has(name)).map(({ signature }) => ({ path, status: 'removed' as const, signature })),
+  ];
+}
+
+function takeWithinChars<T>(chars: number, entries: readonly T[], entryLength: (entry: T) => number): T[] {
+  let used = 0;
+  return entries.filter((entry) => (used += entryLength(entry) + ENTRY_CHARS) <= chars);
+}

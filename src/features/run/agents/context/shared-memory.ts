@@ -1,0 +1,226 @@
+/**
+ * Connects a live run to the memory. It answers the agents' recall requests, and stores ("learns") their proposals and the
+ * reasons of reviewers. The run's actor is not involved. A memory that fails or hangs produces a note in the summary, and never
+ * fails a task.
+ */
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import type { work } from '../../../../core/contracts/index.ts';
+import { errorMessage } from '../../../../core/kernel/index.ts';
+import type { ActivityFunction, ControlAnswer, ControlRequest, Places } from '../../../../runtime/embedded/index.ts';
+import { taskText } from '../io/command.ts';
+import { memoriesText, type MemoryNote } from '../io/memory/access.ts';
+import { PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from '../io/memory/tools.ts';
+import { clip } from '../../core/record-size.ts';
+import { redactedNote } from '../../history/skills/redaction.ts';
+import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
+import { reviewerObjection } from '../../verdict/reviewer.ts';
+import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
+import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
+import { repositoryMemory } from './repository-memory.ts';
+
+const PROPOSALS_MAX = 10; // per attempt
+const TIMEOUT_MS = 20_000;
+/** Limits for the memories in a prompt or a tool's answer: their number, the characters of each, and the characters in total. */
+const PROMPT_LIMITS = { limit: 8, each: 1500, all: 6000 };
+const ANSWER_LIMITS = { limit: 20, each: 16_384, all: 20_000 };
+
+type Reviewer = ActivityFunction<work.ReviewerPayload, work.ReviewerResult>;
+
+export interface SharedMemoryOptions {
+  readonly places: Places;
+  readonly repository: string;
+  readonly run: string;
+  readonly view: () => RunView | null;
+  /** Hides the secrets that the run passes to its programs. */
+  readonly mask: (text: string) => string;
+  /** A memory to use instead of the repository's, such as a fleet's. */
+  readonly supplied: AgentMemory | undefined;
+}
+
+export class SharedMemory {
+  readonly #options: SharedMemoryOptions;
+  readonly #repositoryMemory: ReturnType<typeof repositoryMemory>;
+  readonly #isOff = process.env['SKEIN_AGENT_MEMORY'] === 'off';
+  readonly #remembered = new Map<string, RememberedMemory>();
+  readonly #notes = new Map<string, string>();
+  readonly #used = new Set<string>();
+  #learning: Promise<unknown> = Promise.resolve();
+  #proposing: Promise<ControlAnswer> = Promise.resolve({ ok: true });
+  #leftovers: Promise<void> | null = null;
+  #landed = -1;
+
+  constructor(options: SharedMemoryOptions) {
+    this.#options = options;
+    this.#repositoryMemory = repositoryMemory(options.places.home);
+    if (options.supplied !== undefined) writeFileSync(suppliedMemoryMarker(options.places, options.run), '');
+  }
+
+  /**
+   * Handles a memory request, and never rejects. `match` and `unreachable` come from the activity that runs the agent, and the
+   * other commands from the agent.
+   */
+  async answer(payload: work.AgentPayload, { verb, text, question }: ControlRequest): Promise<ControlAnswer> {
+    if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
+    try {
+      if (verb === 'match')
+        return { ok: true, found: (await this.#tolerate('tasks started without memories', this.#match(payload))) ?? [] };
+      if (verb === 'unreachable') {
+        this.#notes.set(verb, `memory: agents could not recall or propose: ${String(text)}`);
+        return { ok: true };
+      }
+      if (verb === 'propose')
+        return await (this.#proposing = this.#proposing.catch(() => {}).then(() => this.#propose(payload, text)));
+      const asked = checkedText('question', question, QUESTION_CHARS_MAX);
+      const found = await withTimeout(this.#recall(payload, asked, ANSWER_LIMITS));
+      return { ok: true, found, text: memoriesText(found) || 'No memory matches.' };
+    } catch (error) {
+      return { ok: false, detail: errorMessage(error).toWellFormed() };
+    }
+  }
+
+  /**
+   * Saves the reason for a rejection. It is called before the run receives the decision, so that a crash cannot lose the reason.
+   */
+  async beforeReview({ task: id, change, decision, comment, by }: work.Review): Promise<void> {
+    const task = this.#options.view()?.tasks.find(({ spec }) => spec.id === id);
+    const held = task?.state === 'held' ? task.attempts.at(-1) : undefined;
+    if (decision === 'reject' && held?.change === change)
+      await this.#keepReason('rejection', task!.spec, held.fence, by.replace(/ <.*/s, ''), comment);
+  }
+
+  withObjections(review: Reviewer): Reviewer {
+    return async (payload, io) => {
+      const result = await review(payload, io);
+      const reason = reviewerObjection(result);
+      if (reason !== null) await this.#keepReason('objection', payload.task, payload.fence, payload.agent.name, reason);
+      void this.learn();
+      return result;
+    };
+  }
+
+  onChange({ run }: RunView): void {
+    if (run.landed !== this.#landed) void this.learn();
+    this.#landed = run.landed;
+  }
+
+  /** Learns the pending memories whose attempts have been decided. Never rejects. */
+  async learn(): Promise<void> {
+    const { places, run, view, supplied } = this.#options;
+    // A fleet's run may be opened without the fleet's memory, as for a person's reply. Its memories then stay pending for the
+    // fleet.
+    if (this.#isOff || (supplied === undefined && existsSync(suppliedMemoryMarker(places, run)))) return;
+    const onLearned = (one: RememberedMemory): void => void this.#remembered.set(`${one.task} ${one.id}`, one);
+    const what = 'not stored yet, and tried again later';
+    const learning = this.#learning.then(() => learnPending(places, run, supplied ?? this.#repositoryMemory, view, onLearned));
+    this.#learning = learning.catch(() => {});
+    if ((await this.#tolerate(what, learning)) !== null) this.#notes.delete(what);
+  }
+
+  async close(): Promise<void> {
+    await this.learn();
+    await withTimeout(Promise.allSettled([this.#leftovers, this.#repositoryMemory.close()])).catch(() => {});
+  }
+
+  /** Returns the view with the memories that this session stored, and notes on any errors. */
+  addTo(view: RunView): RunView {
+    const memory = { remembered: [...this.#remembered.values()], notes: [...this.#notes.values()] };
+    return memory.remembered.length + memory.notes.length === 0 ? view : { ...view, memory };
+  }
+
+  async #match(payload: work.AgentPayload): Promise<MemoryNote[]> {
+    const { places, repository, run, view } = this.#options;
+    const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
+    const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
+    const before = earlier.at(-1);
+    // The earlier edits no longer apply and this attempt starts afresh, so drop the proposals that came with them.
+    if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
+      for (const { kind, task: id, fence, path } of readPending(places, run))
+        if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
+    await Promise.all([this.learn(), (this.#leftovers ??= learnLeftovers(repository, run))]);
+    const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
+    return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), PROMPT_LIMITS);
+  }
+
+  async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof PROMPT_LIMITS): Promise<MemoryNote[]> {
+    const { places, run, mask, supplied } = this.#options;
+    const { found, gaps } = await (supplied ?? this.#repositoryMemory).recall({ text, limit: bounds.limit }, memoryIdentity('coding', agent.name));
+    const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
+    if (failure !== undefined) throw new Error(failure);
+    let left = bounds.all;
+    const notes = found.flatMap(({ id, text: whole, author, from = author, at }): MemoryNote[] => {
+      const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(whole)];
+      const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
+      // Proposals are not reviewed, so they must not influence the reviewer of later changes.
+      if (shown.length > left || (role === 'reviewer' && name.startsWith('coding/'))) return [];
+      left -= shown.length;
+      return [{ id, text: shown, author: name, date: new Date(Math.min(at, Date.now())).toISOString().slice(0, 10) }];
+    });
+    const fresh = notes.flatMap(({ id }) => (this.#used.has(id) ? [] : id));
+    noteUse(places, run, fresh);
+    for (const id of fresh) this.#used.add(id);
+    return notes;
+  }
+
+  async #propose({ task, fence, agent, role }: work.AgentPayload, given: unknown): Promise<ControlAnswer> {
+    const { places, run } = this.#options;
+    if (role === 'reviewer') throw new Error('a reviewer cannot propose memories; the reason in its verdict is remembered');
+    const text = checkedText('text', given, PROPOSAL_CHARS_MAX);
+    if (redactedNote(text) !== text) throw new Error('the text looks as if it contains a secret: propose it without that value');
+    const pendingForAttempt = readPending(places, run).filter((one) => one.task === task.id && one.fence === fence);
+    if (!pendingForAttempt.some((one) => one.text === text)) {
+      if (pendingForAttempt.length >= PROPOSALS_MAX) throw new Error(`an attempt can propose at most ${PROPOSALS_MAX} memories`);
+      await addPending(places, run, { kind: 'proposal', task: task.id, fence, author: memoryIdentity('coding', agent.name), text });
+    }
+    return { ok: true, text: 'Proposed. It is remembered if your change lands.' };
+  }
+
+  async #keepReason(
+    kind: 'rejection' | 'objection',
+    task: work.TaskSpec,
+    fence: number,
+    by: string,
+    reason: string,
+  ): Promise<void> {
+    if (this.#isOff) return;
+    const { places, run, mask } = this.#options;
+    const text = redactedNote(
+      mask(`${kind === 'rejection' ? 'Rejected' : 'Objection'} for "${clip(task.title, 200)}": ${reason}`),
+    );
+    const pending = { kind, task: task.id, fence, author: memoryIdentity('reviewer', by), text: text.trim().toWellFormed() };
+    await this.#tolerate("a reviewer's reason was not kept", addPending(places, run, pending));
+  }
+
+  /** Awaits an operation with a timeout. If it fails, records a note and returns null. */
+  #tolerate<T>(consequence: string, operation: Promise<T>): Promise<T | null> {
+    return withTimeout(operation).catch((error: unknown) => {
+      this.#notes.set(consequence, `memory: ${consequence}: ${errorMessage(error)}`);
+      return null;
+    });
+  }
+}
+
+/**
+ * Returns an agent's identity in the memory. The role prefix prevents an agent from taking the operator's name, and with it their
+ * rights.
+ */
+function memoryIdentity(role: 'coding' | 'reviewer', name: string): string {
+  return `${role}/${
+    name
+      .normalize('NFKD')
+      .replaceAll(/\p{M}/gu, '')
+      .replaceAll(/[^\w.-]+/g, '-')
+      .slice(0, 64) || '-'
+  }`;
+}
+
+function checkedText(name: string, value: unknown, max: number): string {
+  const text = typeof value === 'string' ? value.replaceAll('\0', '').trim().toWellFormed() : '';
+  if (text === '' || text.length > max) throw new Error(`the ${name} must have 1 to ${max} characters, and has ${text.length}`);
+  return text;
+}
+
+function withTimeout<T>(operation: Promise<T>): Promise<T> {
+  const { promise: late, reject } = Promise.withResolvers<never>();
+  const timer = setTimeout(() => reject(new Error(`the memory did not answer within ${TIMEOUT_MS / 1000} s`)), TIMEOUT_MS);
+  return Promise.race([operation, late]).finally(() => clearTimeout(timer));
+}

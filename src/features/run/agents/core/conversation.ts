@@ -1,0 +1,118 @@
+/**
+ * The rules for the conversation between a task's agent and people: questions, replies and manual edits. The run's actor decides
+ * by these rules, and commands use them to explain why a reply is rejected.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
+import { mergeText } from '../../delivery/core/merges.ts';
+import { isQuestion } from './questions.ts';
+import { ATTEMPTS_MAX } from '../../core/record-size.ts';
+import { isBusy } from '../../core/records.ts';
+import { taskRivals } from './rivals.ts';
+
+/** The total length of the message texts that a task record keeps, and that its agent is sent. */
+const KEPT_CHARS_MAX = 32_000;
+const UNREAD_CHARS_MAX = 24_000;
+const MESSAGES_MAX = 300;
+const MERGES_MAX = 50;
+
+/**
+ * Returns the task that receives a message addressed to `id`. A reply to a landed task creates a follow-up task, so this is the
+ * newest follow-up if there is one.
+ */
+export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
+  const first = tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
+  return tasks.findLast(({ spec, follows }) => (follows ?? spec.id) === first);
+}
+
+export function hasReply({ messages = [] }: work.TaskRecord, id: string): boolean {
+  return messages.some((message) => message.id === id);
+}
+
+/** Returns why the task cannot accept this reply, or null if it can. `count` is the number of tasks in the run. */
+export function replyRejectionReason(
+  { spec: { agents, run } }: work.RunRecord,
+  count: number,
+  task: work.TaskRecord,
+  { text, edit, merge }: Pick<work.Reply, 'text' | 'edit' | 'merge'>,
+): string | null {
+  const { spec, state, attempts, cancelledBy, messages = [] } = task;
+  const name = `task ${spec.id}`;
+  if (cancelledBy !== undefined) return `${name} was cancelled by ${cancelledBy}`;
+  if (spec.judge.length > 0 || taskRivals(agents, spec).length > 0)
+    return `${name} belongs to a goal or to competing agents, so it has no conversation`;
+  if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
+  if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
+    return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
+  if ((state === 'landed' || state === 'landing') && count >= TASKS_MAX)
+    return `run ${run} has ${TASKS_MAX} tasks, the limit for one run`;
+  if (merge !== undefined && (task.merges?.length ?? 0) >= MERGES_MAX)
+    return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
+  if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX)
+    return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
+  const isInProgress = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
+  return edit !== undefined && (isInProgress || edit.step !== task.step)
+    ? `${name} is being worked on, so it cannot take edits now`
+    : null;
+}
+
+/**
+ * Returns the replies that no attempt has received yet. A message gets a `fence` (attempt number) when an attempt receives it.
+ */
+export function unreadReplies({ messages = [] }: work.TaskRecord): readonly work.TaskMessage[] {
+  return messages.filter(({ fence, text }) => fence === undefined && text !== '');
+}
+
+/** Whether a person's reply or edits are waiting for the next attempt. */
+export function hasPendingInput(task: work.TaskRecord): boolean {
+  return task.edit != null || unreadReplies(task).length > 0;
+}
+
+/** Appends a message, and empties the texts of the oldest ones so that the rest fit in `KEPT_CHARS_MAX`. */
+export function withMessage(task: work.TaskRecord, message: work.TaskMessage): work.TaskRecord {
+  let left = KEPT_CHARS_MAX;
+  const newestFirst = [message, ...(task.messages ?? []).toReversed()];
+  const kept = newestFirst.map((one) => ((left -= one.text.length) >= 0 ? one : { ...one, text: '' }));
+  return { ...task, messages: kept.toReversed() };
+}
+
+/** Marks all unread replies as received by the current attempt. */
+export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
+  if (task.messages === undefined) return task;
+  return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.fence, ...one })) };
+}
+
+/**
+ * Whether the task should wait for a reply: its last attempt made no new edits, and the agent's final message (`said`) asks a
+ * question or answers a person. `taken` is the diff collected from the agent's workspace.
+ */
+export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {
+  const [attempt, before] = [task.attempts.at(-1)!, task.attempts.at(-2)];
+  const { said = '', failure, editedBy } = attempt;
+  if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
+    return false;
+  // Resolving a conflict in favour of the other commit changes no files, but still counts as an edit.
+  if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
+  if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
+  return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fence === attempt.fence);
+}
+
+/** Returns the part of the agent's prompt that describes the conversation and any pending merge, or null if there is neither. */
+export function conversationText(task: work.TaskRecord): string | null {
+  const { messages = [], follows } = task;
+  const merging = mergeText(task);
+  const parts = messages.flatMap(({ from, by, text }) =>
+    text === '' ? [] : [`${from === 'agent' ? 'The agent asked or answered' : `${by} wrote`}:\n${text}`],
+  );
+  if (!messages.some(({ from, text }) => from === 'person' && text !== '')) return merging;
+  const landed =
+    merging !== null ? `${merging}\n\n` : follows === undefined ? '' : 'The task itself is done, and its change is committed. ';
+  return [
+    `${landed}The conversation about this task follows, oldest first. Act on the latest replies; where they differ from the task, they apply.`,
+    ...parts,
+  ].join('\n\n');
+}
+
+function totalChars(messages: readonly work.TaskMessage[]): number {
+  return messages.reduce((sum, { text }) => sum + text.length, 0);
+}

@@ -1,0 +1,159 @@
+/**
+ * Chooses the agent for a task's next attempt, and holds the rules for rivals: agents that compete on one task, one after another
+ * and from the same base commit, in a "round". An attempt that passes vetting becomes a candidate, and the candidate that closes
+ * (fixes) the most findings is queued first. These functions keep no state.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+
+type Agents = readonly work.AgentSpec[];
+
+const RIVAL_FAILURES_MAX = 2; // per round: a first attempt, and one retry with the reason for the rejection
+const RECORDED_IN_FULL = 2; // the number of attempts for which a record has space with all details
+/** The characters that a task's 256 KiB record may spend on the lists of closed findings. */
+const CLOSED_CHARS = 96 * 1024;
+
+/** The next attempt at a task. */
+export interface AttemptChoice {
+  readonly agent: string;
+  /** 1 is a first attempt, 2 a retry by the same agent with its diff and the error, and 3 a fresh start. */
+  readonly tier: 1 | 2 | 3;
+  /** The failed attempt whose edits it starts from, if any. */
+  readonly again: work.AttemptRecord | null;
+}
+
+/** Returns the task's rivals that are agents of this run, in the order that the task lists them. */
+export function taskRivals(agents: Agents, { rivals }: work.TaskSpec): readonly string[] {
+  if (rivals.length === 0) return rivals; // fast path: this runs for every waiting task on every input
+  return [...new Set(rivals)].filter((name) => agents.some((agent) => agent.name === name));
+}
+
+/** Chooses the next attempt, or returns null if no agent of this run may do the task. */
+export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): AttemptChoice | null {
+  const rivals = taskRivals(agents, task.spec);
+  if (rivals.length > 0) {
+    const round = currentRound(agents, task);
+    const agent = round.left[0];
+    if (agent === undefined) return null;
+    const again = rivalAttempts(task, round, agent).findLast(hasFailed) ?? null;
+    return { agent, tier: again === null ? 1 : 2, again };
+  }
+  const tier = task.failures === 0 ? 1 : task.failures === 1 ? 2 : 3;
+  const generalAgents = agents.filter(({ only }) => only === null);
+  const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
+  const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
+  const { agent } = task.spec;
+  if (agent !== null) return generalAgents.some(({ name }) => name === agent) ? { agent, tier, again } : null;
+  if (again !== null && generalAgents.some(({ name }) => name === again.agent)) return { agent: again.agent, tier, again };
+  // Assign agents round-robin, and move to the next agent for a fresh start.
+  const name = generalAgents[(task.order + (tier === 3 ? 1 : 0)) % generalAgents.length]?.name;
+  return name === undefined ? null : { agent: name, tier, again };
+}
+
+/** Returns the task's current round, or a new one. `left` lists the rivals that still have a turn. */
+export function currentRound(agents: Agents, task: work.TaskRecord): work.RivalRound {
+  return task.round ?? { base: null, left: taskRivals(agents, task.spec), since: task.fence };
+}
+
+/** Returns the candidate that closes the most findings, or the earliest one on a tie. */
+export function bestCandidate({ attempts }: work.TaskRecord): work.AttemptRecord | null {
+  let best: work.AttemptRecord | null = null;
+  for (const attempt of attempts)
+    if (attempt.outcome === 'candidate' && (best === null || closedFindingCount(attempt) > closedFindingCount(best))) best = attempt;
+  return best;
+}
+
+/**
+ * Returns the rivals that get another turn: those that failed and have a retry left, and those whose change hit a merge conflict.
+ */
+export function rivalsToRetry(agents: Agents, task: work.TaskRecord, attemptsMax: number, conflictsMax: number): readonly string[] {
+  const round = currentRound(agents, task);
+  return taskRivals(agents, task.spec).filter((name) => {
+    const own = rivalAttempts(task, round, name);
+    const last = own.at(-1);
+    if (last?.outcome === 'conflict') return task.conflicts < conflictsMax;
+    if (last === undefined || !hasFailed(last)) return false;
+    return own.filter(hasFailed).length < Math.min(RIVAL_FAILURES_MAX, attemptsMax);
+  });
+}
+
+/** Returns the highest number of failures of any one rival in the current round. */
+export function maxRivalFailures(agents: Agents, task: work.TaskRecord): number {
+  const round = currentRound(agents, task);
+  return Math.max(0, ...taskRivals(agents, task.spec).map((name) => rivalAttempts(task, round, name).filter(hasFailed).length));
+}
+
+/**
+ * Creates a follow-up task for the findings that other candidates closed but the winner did not. It starts after the winner's
+ * change has landed. Returns null if there are no such findings.
+ */
+export function followUp(
+  task: work.TaskRecord,
+  winner: work.AttemptRecord,
+  isIdTaken: (id: string) => boolean,
+): work.TaskSpec | null {
+  const done = new Set(winner.vet?.closed);
+  const rivals = task.attempts
+    .filter(({ outcome, fence }) => outcome === 'candidate' && fence !== winner.fence)
+    .filter(({ vet }) => vet!.closed.some((item) => !done.has(item)))
+    .map(({ agent }) => agent);
+  if (rivals.length === 0) return null;
+  const { spec } = task;
+  const [, root, nth] = /^(.*?)(?:\.(\d{1,4}))?$/s.exec(spec.id)!;
+  let n = Number(nth ?? 1) + 1;
+  while (isIdTaken(`${root}.${n}`)) n += 1;
+  return { ...spec, id: `${root}.${n}`, needs: [spec.id], rivals: [...new Set(rivals)], agent: null, given: false };
+}
+
+/**
+ * Returns the task's attempts with the details of older ones removed, to keep the record small. The latest attempts and each
+ * rival's newest one are kept whole.
+ */
+export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
+  const { attempts } = task;
+  const newest = new Map(attempts.map(({ agent }, i) => [agent, i]));
+  const keepFailuresFrom = attempts.flatMap(({ outcome }, i) => (outcome === 'interrupted' ? [] : [i])).at(-RECORDED_IN_FULL) ?? 0;
+  return attempts.map((attempt, i) => {
+    if (i >= attempts.length - RECORDED_IN_FULL || (task.spec.rivals.length > 0 && newest.get(attempt.agent) === i))
+      return attempt;
+    const vet =
+      attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
+    // Interrupted attempts have no failure text, so they must not displace the failures that the next attempt needs.
+    const failure = i >= keepFailuresFrom ? attempt.failure : '';
+    const brief = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
+    return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...brief };
+  });
+}
+
+/** Scales the per-attempt size limit `max` down when more rivals share the task's record. */
+export function attemptShare(task: work.TaskSpec, max: number): number {
+  return Math.ceil((max * RECORDED_IN_FULL) / Math.max(RECORDED_IN_FULL, task.rivals.length));
+}
+
+/**
+ * Trims a vetting result for the record. Closed findings that do not fit are counted in `more`, and the failure text is dropped
+ * because the attempt stores it.
+ */
+export function trimVetResult(task: work.TaskSpec, vet: work.VetResult): work.VetResult {
+  const closed: string[] = [];
+  let left = attemptShare(task, CLOSED_CHARS / RECORDED_IN_FULL);
+  for (const item of vet.closed) {
+    left -= item.length + 4;
+    if (left < 0) break;
+    closed.push(item);
+  }
+  const violations = vet.violations.slice(0, 3);
+  return { ...vet, closed, more: vet.more + vet.closed.length - closed.length, violations, failure: '' };
+}
+
+/** Returns the number of findings that an attempt closes. */
+export function closedFindingCount({ vet }: work.AttemptRecord): number {
+  return vet === null ? 0 : vet.closed.length + vet.more;
+}
+
+function rivalAttempts(task: work.TaskRecord, { since }: work.RivalRound, name: string): work.AttemptRecord[] {
+  return task.attempts.filter(({ agent, fence }) => agent === name && fence > since);
+}
+
+function hasFailed({ outcome }: work.AttemptRecord): boolean {
+  return outcome === 'refused' || outcome === 'agent-failed';
+}

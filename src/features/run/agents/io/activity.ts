@@ -1,0 +1,219 @@
+/**
+ * Implements the `work.agent` activity, which runs one agent process on one task in a private workspace. The agent receives its
+ * task, the failures of earlier attempts and the results of the tasks that it depends on. Later activities collect and check its
+ * changes: this one does not commit or merge, and its result does not indicate whether the task succeeded.
+ */
+import { mkdirSync, readdirSync } from 'node:fs';
+import { readdir, rm, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import type { work } from '../../../../core/contracts/index.ts';
+import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
+import { removeTree } from '../../workspace/io/repository/remove-tree.ts';
+import { selectedCloud } from './agent-variables.ts';
+import { failureLine } from './failure-line.ts';
+import { prepareLaunch } from './launch.ts';
+import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
+import type { AgentActivityDependencies } from './activity-dependencies.ts';
+import { type Preset, presetForAgent } from './presets/preset-table.ts';
+import { type AgentError, oneLine, classifyProviderError } from './provider-errors.ts';
+import { shortTemp } from './short-temp.ts';
+import type { Usage } from './usage.ts';
+import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
+
+export type { AgentActivityDependencies, LoopDetector } from './activity-dependencies.ts';
+
+const TAIL_MAX = 4096;
+const FINAL_MESSAGE_MAX = 2000;
+
+export function agentActivity(dependencies: AgentActivityDependencies): ActivityFunction<work.AgentPayload, work.AgentResult> {
+  return async (payload, io) => {
+    const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
+    const temp = shortTemp(payload.workspace);
+    const clear = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
+    await clear(); // remove leftovers of a crashed attempt
+    mkdirSync(temp, { mode: 0o700 }); // throws if another user has created this path
+    mkdirSync(join(scratch, 'tmp'), { recursive: true, mode: 0o700 });
+    const changes = payload.sandbox === 'full' ? null : await dependencies.watch(payload.repository);
+    const { memory: ask } = dependencies;
+    let memory = NO_MEMORY;
+    try {
+      // Recorded agents and goal programs (those with `only` set) read no prompt, so they get no memories.
+      if (ask !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
+        memory = await openMemoryAccess((request) => ask(payload, request), scratch, temp, io.signal);
+      const result =
+        payload.agent.kind === 'recorded'
+          ? await applyRecording(payload, io, dependencies, join(scratch, 'tmp'))
+          : await runAgent(payload, io, dependencies, scratch, temp, memory);
+      return { ...result, touched: changes === null ? [] : await changes() };
+    } finally {
+      await memory.close();
+      await clear();
+    }
+  };
+}
+
+type AgentOutcome = Omit<work.AgentResult, 'touched'>;
+
+/** Runs the agent program and builds its result. If the session to resume is gone, starts the program again with a new one. */
+async function runAgent(
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  dependencies: AgentActivityDependencies,
+  scratch: string,
+  temp: string,
+  memory: MemoryAccess,
+): Promise<AgentOutcome> {
+  const { agent } = payload;
+  const preset = agent.kind === 'preset' ? presetForAgent(agent) : undefined;
+  const launch = await prepareLaunch(payload, dependencies, scratch, temp, memory);
+  const session = agent.resume.length === 0 ? null : payload.session;
+  const before = readdirSync(payload.workspace);
+  const first = launch(session !== null);
+  let ran = await runMonitored(first, payload, io, dependencies);
+  if (session !== null && preset !== undefined && sessionIsGone(ran, preset))
+    ran = await runMonitored(launch(false), payload, io, dependencies);
+
+  await removeAgentFiles(payload.workspace, before, preset);
+  const { result, usage, looped, over } = ran;
+  if (result.ended === 'not-started') {
+    const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
+    throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, { retryable: false });
+  }
+  const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
+  const error = result.ended === 'exit' ? findAgentError(agent, ran) : null;
+  const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, first.env);
+  const said = lastChars(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX);
+  const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
+  return {
+    exitCode: result.exitCode,
+    ended: over !== null ? 'over-limit' : looped ? 'loop' : result.ended === 'cancelled' ? 'signal' : result.ended,
+    ...(over === null ? {} : { over }),
+    durationMs: result.durationMs,
+    cost: usage.cost ?? estimate,
+    ...((estimate ?? 0) > 0 ? { isEstimate: true } : {}),
+    tokens: usage.tokens,
+    ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
+    session: usage.session,
+    tail: outputTail(result, usage, error),
+    output,
+    ...(said === '' ? {} : { said }),
+    ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
+    ...(provider === null ? {} : { provider }),
+  };
+}
+
+const GEMINI_EXIT_LOGIN = 41;
+/** What the pi and Copilot CLIs print instead of an error event when they are not logged in. */
+const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
+
+/** Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error. */
+function findAgentError({ usage: format }: work.AgentSpec, { result: { exitCode, stderr }, usage: { error } }: AgentProcessOutcome): AgentError | null {
+  if (exitCode === 0) return ['aider-text', 'opencode-jsonl', 'pi-jsonl'].includes(format) ? error : null;
+  const lines = plainText(stderr).split('\n');
+  if (format === 'gemini-json' && exitCode === GEMINI_EXIT_LOGIN)
+    return { message: error?.message ?? lines.filter((line) => !/^(?:warning|yolo)/i.test(line)).join(' '), kind: 'login' };
+  // Gemini uses the HTTP status as its exit code, which keeps only the low byte.
+  if (format === 'gemini-json' && error !== null)
+    return { ...error, status: [400, 401, 403, 429, 503].find((status) => status % 256 === exitCode) ?? null };
+  const named = format === 'none' ? undefined : lines.findLast((each) => /^(?:error|fatal)\b/i.test(each));
+  const line = named ?? failureLine(lines.join('\n'));
+  const isLogin = format !== 'none' && lines.some((each) => NOT_LOGGED_IN.test(each));
+  if (error === null && isLogin) return { message: lines.find((each) => NOT_LOGGED_IN.test(each))!, kind: 'login' };
+  return error ?? (line === null ? null : { message: line, isOwn: true });
+}
+
+/**
+ * Returns a hint for a read-only file system error. The full sandbox hides the state folders of known agents and makes most paths
+ * outside HOME read-only.
+ */
+function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
+  const isRefused = /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
+  return isRefused ? ' (if the agent keeps its state there, list the folder under its state: key in skein.yaml)' : '';
+}
+
+/**
+ * Appends a suggested fix to a login error. A login that works outside Skein fails inside it if the sandbox hides the credentials
+ * or the environment variable is not passed on.
+ */
+function withRemedy(
+  refusal: work.ProviderRefusal | null,
+  { agent, sandbox }: work.AgentPayload,
+  env: Readonly<Record<string, string>>,
+): work.ProviderRefusal | null {
+  if (refusal?.kind !== 'login') return refusal;
+  const preset = presetForAgent(agent);
+  const folder = preset === undefined || sandbox !== 'full' ? null : (selectedCloud(preset, env)?.folder ?? null);
+  const variable = /Missing environment variable: `(\w+)`/.exec(refusal.message)?.[1];
+  const remedy =
+    variable !== undefined && !agent.passEnv.includes(variable)
+      ? `pass it with --pass-env ${variable}`
+      : folder === null
+        ? null
+        : `the sandbox hides ${folder} without --sandbox-read ${folder}`;
+  return remedy === null ? refusal : { ...refusal, message: oneLine(`${refusal.message.slice(0, 300)} (${remedy})`) };
+}
+
+/** Runs a recorded agent: applies `<task>.<attempt>.patch`, or else `<task>.patch`, to the workspace. This uses no tokens. */
+async function applyRecording(payload: work.AgentPayload, io: ActivityIo, dependencies: AgentActivityDependencies, temp: string): Promise<AgentOutcome> {
+  const directory = payload.agent.argv[1] ?? '';
+  const name = payload.task.id.replaceAll(/[^\w.-]/g, '-');
+  const attempt = payload.failures.length + 1;
+  const free = { cost: 0, tokens: null, session: null } as const;
+  for (const file of [`${name}.${attempt}.patch`, `${name}.patch`]) {
+    const path = join(directory, file);
+    if ((await stat(path).catch(() => null))?.isFile() !== true) continue;
+    const result = await io.exec(['git', 'apply', '--whitespace=nowarn', path], {
+      cwd: payload.workspace,
+      env: { ...(await dependencies.environment([], temp)), GIT_CONFIG_NOSYSTEM: '1', GIT_CONFIG_GLOBAL: '/dev/null' },
+      timeoutMs: payload.agent.timeout,
+      keepBytes: KEEP_BYTES,
+      outputBytesMax: OUTPUT_BYTES_MAX,
+      signal: io.signal,
+    });
+    if (result.ended === 'not-started') throw new ActivityError(`git did not start: ${result.error}`, { retryable: false });
+    const said = result.stderr.toString('utf8').trim();
+    const tail = result.exitCode === 0 ? `played ${file}` : `${file} does not apply:\n${said}`.slice(0, TAIL_MAX);
+    const ended = result.ended === 'cancelled' ? 'signal' : result.ended;
+    return { ...free, exitCode: result.exitCode, ended, durationMs: result.durationMs, tail, output: null };
+  }
+  const tail = `no recording for task ${payload.task.id}: ${directory} has neither ${name}.${attempt}.patch nor ${name}.patch`;
+  return { ...free, exitCode: 1, ended: 'exit', durationMs: 0, tail, output: null };
+}
+
+/**
+ * Whether resuming failed because the session no longer exists. Returns false once anything was spent, because restarting would
+ * pay for the same work twice.
+ */
+function sessionIsGone({ result, usage }: AgentProcessOutcome, preset: Preset): boolean {
+  if (result.ended !== 'exit' || result.exitCode === 0 || preset.resumeLost === '') return false;
+  if ((usage.cost ?? 0) > 0 || (usage.tokens ?? 0) > 0) return false;
+  return `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.includes(preset.resumeLost);
+}
+
+/** Removes files that the agent program created for its own use at the workspace root. Entries that existed before are kept. */
+async function removeAgentFiles(workspace: string, before: readonly string[], preset: Preset | undefined): Promise<void> {
+  if (preset?.litter === undefined) return;
+  for (const name of await readdir(workspace).catch(() => [])) {
+    const litter = preset.litter.some((prefix) => name.startsWith(prefix));
+    if (litter && !before.includes(name)) await rm(join(workspace, name), { recursive: true, force: true });
+  }
+}
+
+function outputTail(result: ExecResult, usage: Usage, error: AgentError | null): string {
+  const stderr = result.stderr.toString('utf8').trim();
+  const messages = [usage.said, error?.message ?? ''].join('\n').trim();
+  const said = messages !== '' ? messages : result.stdout.toString('utf8').trim();
+  if (result.exitCode === 0 || stderr === '') return lastChars(said, TAIL_MAX);
+  return `${lastChars(said, TAIL_MAX / 2)}\n${lastChars(stderr, TAIL_MAX / 2)}`.trim();
+}
+
+/** Returns the last `length` characters. The UTF-8 round trip replaces a split surrogate pair, which a record cannot store. */
+function lastChars(text: string, length: number): string {
+  return Buffer.from(text.slice(-length)).toString();
+}
+
+function plainText(output: Buffer): string {
+  return stripVTControlCharacters(output.subarray(-4 * TAIL_MAX).toString('utf8')).trim();
+}

@@ -1,0 +1,237 @@
+/** Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions. */
+import { randomUUID } from 'node:crypto';
+import { existsSync, lstatSync, writeFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { isAbsolute, join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
+import { claimsFromStart } from './task-directory.ts';
+import { serializeAcpJob, acpClientCommand, acpReadablePaths } from './acp/agent.ts';
+import { hasProxy, settingNames } from './agent-variables.ts';
+import {
+  expandCommand,
+  type CommandValues,
+  failureText,
+  filesText,
+  fitsArgument,
+  promptText,
+  taskText,
+  commandVariables,
+} from './command.ts';
+import { mcpExtensionText, memoriesText, type MemoryAccess } from './memory/access.ts';
+import { parseModelArgv, modelAgentCommand, installationPaths } from './model/model-config.ts';
+import type { ModelJob } from './model/main.ts';
+import type { AgentActivityDependencies, Briefing } from './activity-dependencies.ts';
+import { presetCommand } from './presets/preset-command.ts';
+import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts';
+import { resolveStatePath, prepareState } from './state-folders.ts';
+import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
+
+// What a critical task bids for priority at `skein models serve`: a quarter of a client's usual credits.
+const CRITICAL_BID = '25';
+
+export interface Launch {
+  readonly argv: readonly string[];
+  readonly env: Readonly<Record<string, string>>;
+  readonly stdin?: string;
+  readonly sandbox: Sandbox;
+  readonly stopSignal?: 'SIGINT' | undefined;
+  /** The session id that Skein chose, for a program that accepts one but reports it only on exit. */
+  readonly session?: string;
+  /** The files that store the agent's subscription logins. */
+  readonly logins: readonly string[];
+  /** Read-only folders whose login files the agent may still refresh. */
+  readonly loginFolders: readonly LoginFolder[];
+  /** Where the program records its tokens while it runs. */
+  readonly journal: { readonly folder: string; readonly pattern: string } | null;
+}
+
+/**
+ * Writes the task file into `scratch` and creates the agent's state folders. Returns a function that builds the `Launch` for a
+ * new or a resumed session.
+ */
+export async function prepareLaunch(
+  payload: work.AgentPayload,
+  dependencies: AgentActivityDependencies,
+  scratch: string,
+  temp: string,
+  memory: MemoryAccess,
+): Promise<(isResuming: boolean) => Launch> {
+  const { agent, task, workspace } = payload;
+  const preset = presetForAgent(agent) ?? presetInShellCommand(agent);
+  const fullValues = commandValues(payload, dependencies, scratch, memoriesText(memory.memories));
+  const values = spillLongValues(fullValues);
+  const taskFile = join(scratch, 'task.json');
+  const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
+  const shared = dependencies.shared?.(payload.run) ?? null;
+  writeFileSync(
+    taskFile,
+    JSON.stringify(
+      {
+        id,
+        title,
+        text,
+        claims,
+        checks,
+        goal,
+        input,
+        directory,
+        startedIn,
+        shared,
+        failures: payload.failures,
+        conversation: payload.conversation,
+        ...(memory.memories.length === 0 ? {} : { memories: memory.memories }),
+        ...payload.dependencies,
+      },
+      null,
+      2,
+    ),
+  );
+
+  const settings = agent.network ? settingNames(preset, process.env) : [];
+  const baseEnv = await dependencies.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
+  const state = await prepareState(preset, baseEnv, payload);
+  // Claude Code refuses to start with additional MCP servers if an administrator manages its server list.
+  const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
+  const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
+  const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
+  const env = { ...baseEnv, ...state.env, ...memoryEnv, ...attemptEnv };
+  const readable = [
+    ...(agent.kind === 'model' ? installationPaths() : agent.kind === 'acp' ? acpReadablePaths(agent.argv) : []),
+    ...(preset?.readable ?? []).map((path) => resolveStatePath({ paths: [path] }, baseEnv)),
+  ];
+  const server = agent.kind === 'preset' ? memory.env['SKEIN_MCP_COMMAND'] : undefined;
+  const extension =
+    server === undefined || preset?.mcpExtension === undefined
+      ? {}
+      : { privateFile: { path: join(resolveStatePath(preset.state[0]!, env), preset.mcpExtension), text: mcpExtensionText(server) } };
+  const sandbox: Sandbox = {
+    mode: payload.sandbox,
+    writable: [workspace, scratch, temp, ...state.writable],
+    network: agent.network,
+    ...(readable.length === 0 ? {} : { readable }),
+    preserved: state.preserved,
+    ...extension,
+    home: baseEnv.HOME ?? homedir(),
+  };
+  const briefing = (await dependencies.briefing?.(payload)) ?? { prefix: '', delta: '' };
+  const isUnknown = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
+  const loginFolders = isUnknown ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
+  const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
+  const common = { env, sandbox, logins, loginFolders, journal: null };
+
+  return (isResuming) => {
+    if (agent.kind === 'model')
+      return { ...common, argv: modelAgentCommand(agent.argv), ...modelInput(payload, fullValues.prompt, briefing, env) };
+    if (agent.kind === 'acp') return { ...common, argv: acpClientCommand(agent.argv), stdin: serializeAcpJob(payload, fullValues.prompt) };
+    // A shell command reads the values from environment variables. A preset gets them as arguments instead.
+    if (agent.kind !== 'preset' || preset === undefined) {
+      const argv = expandCommand(isResuming ? withResume(agent) : agent.argv, values);
+      return { ...common, argv, env: { ...env, ...commandVariables(values) } };
+    }
+    const message = fitsArgument(fullValues.prompt) ? preset.message : (preset.longMessage ?? []);
+    const session = isResuming || preset.newSession === undefined ? values.session : randomUUID();
+    const command = presetCommand(preset, agent, {
+      message,
+      sandbox: payload.sandbox,
+      isResuming,
+      isRepository: existsSync(join(workspace, '.git')),
+      usd: values.usd,
+      files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
+      env,
+    });
+    return {
+      ...common,
+      argv: expandCommand(command.argv, { ...values, session }),
+      env: { ...command.env, ...env },
+      ...(message.some((word) => word.includes('{')) ? {} : { stdin: fullValues.prompt }),
+      ...(preset.newSession === undefined ? {} : { session }),
+      stopSignal: preset.stopSignal,
+      journal: preset.journal === undefined ? null : { folder: resolveStatePath(preset.state[0]!, env), pattern: preset.journal },
+    };
+  };
+}
+
+function commandValues(payload: work.AgentPayload, dependencies: AgentActivityDependencies, scratch: string, memories: string): CommandValues {
+  const { task, budget } = payload;
+  const failure = failureText(payload.failures);
+  const review = payload.role === 'reviewer' ? task.text : null;
+  const conversationText = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
+  const instructions = (): string =>
+    dependencies.prompt?.(task, failure) ?? promptText(task, failure, payload.continues === true, payload.dependencies);
+  // A reviewer's prompt must end with the required verdict format, so the memories go first.
+  const parts = review === null ? [instructions(), memories] : [memories, review];
+  return {
+    task: review ?? taskText(task) + conversationText,
+    files: filesText({ ...task, claims: claimsFromStart(payload) }),
+    failure,
+    workspace: payload.workspace,
+    session: payload.session ?? '',
+    prompt: parts.filter((part) => part !== '').join('\n\n') + conversationText,
+    scratch,
+    usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
+  };
+}
+
+/** A value that is too long for an argument is written to a file, and replaced by a sentence that names the file. */
+function spillLongValues(values: CommandValues): CommandValues {
+  const fitted = (['task', 'files', 'prompt'] as const).map((name) => {
+    if (fitsArgument(values[name])) return [name, values[name]];
+    const path = join(values.scratch, `${name}.md`);
+    writeFileSync(path, values[name]);
+    return [name, `This text is too long for a command line. Read all of it in the file ${path} and follow it.`];
+  });
+  return { ...values, ...(Object.fromEntries(fitted) as Partial<CommandValues>) };
+}
+
+/** Adds the resume arguments to a spec built in code. They go before the prompt, which may be a positional argument. */
+function withResume({ argv, resume }: work.AgentSpec): string[] {
+  const at = argv.findIndex((argument) => argument.includes('{prompt}') || argument.includes('{task}'));
+  return argv.toSpliced(at < 0 ? argv.length : at, 0, ...resume);
+}
+
+function isFileIn(workspace: string, claim: string): boolean {
+  try {
+    return !isAbsolute(claim) && !claim.split('/').includes('..') && lstatSync(join(workspace, claim)).isFile();
+  } catch {
+    return false; // the claim is a glob, or a file that the task will create
+  }
+}
+
+/**
+ * Builds the stdin and environment of a model agent. The API key is moved to stdin, because every child process could read it
+ * from the environment.
+ */
+function modelInput(
+  { agent, budget, repository, sandbox, task }: work.AgentPayload,
+  taskPrompt: string,
+  { prefix, delta }: Briefing,
+  baseEnv: Readonly<Record<string, string>>,
+): Pick<Launch, 'env' | 'stdin'> {
+  const model = parseModelArgv(agent.argv);
+  const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
+  // Node ignores the proxy variables unless `NODE_USE_ENV_PROXY` is set. A proxy cannot reach a model server on this machine.
+  const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
+  const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
+  // A check executes code that the model wrote, so the `check` tool is offered only in the full sandbox.
+  const offersCheck = sandbox === 'full';
+  const checks = offersCheck ? task.checks : [];
+  const prompt = delta === '' ? taskPrompt : `${taskPrompt}\n\n${delta}`;
+  // `skein models serve` uses these headers to divide its KV cache among clients.
+  const headers = {
+    'x-skein-client': encodeURIComponent(agent.name),
+    ...(task.critical === true ? { 'x-skein-bid': CRITICAL_BID } : {}),
+  };
+  const job: ModelJob = {
+    prompt,
+    prefix,
+    headers,
+    key,
+    budget,
+    timeoutMs: agent.timeout,
+    checks,
+    offersCheck,
+    project: repository,
+  };
+  return { env: { ...proxy, ...env }, stdin: JSON.stringify(job) };
+}

@@ -1,0 +1,53 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { deferAbortUntilRefreshed, acquireRefreshLock } from './login-refresh-lock.ts';
+
+const NOW = Date.now();
+const jwt = (expiresAt: number) => `e30.${Buffer.from(JSON.stringify({ exp: expiresAt / 1000 })).toString('base64url')}.`;
+
+function machine(login: object) {
+  const folder = mkdtempSync(join(tmpdir(), 'skein-turn-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const save = (content: object) => writeFileSync(join(folder, 'auth.json'), JSON.stringify(content));
+  save(login);
+  return { save, take: (signal = new AbortController().signal) => acquireRefreshLock([join(folder, 'auth.json')], signal, folder) };
+}
+
+test.each([
+  ['Claude Code', { claudeAiOauth: { refreshToken: 'r', expiresAt: NOW + 60_000 } }, true],
+  ['Claude Code', { claudeAiOauth: { refreshToken: 'r', expiresAt: NOW + 3_600_000 } }, false],
+  ['Codex', { tokens: { refresh_token: 'r', access_token: jwt(NOW) } }, true],
+  ['Codex', { tokens: { refresh_token: 'r', access_token: jwt(NOW + 3_600_000) } }, false],
+  ['Codex', { tokens: { refresh_token: 'r' }, last_refresh: '2020-01-01T00:00:00Z' }, true],
+  ['Gemini CLI and Qwen Code', { refresh_token: 'r', expiry_date: NOW }, true],
+  ['OpenCode and pi', { openai: { refresh: 'r', expires: NOW }, other: { key: 'k' } }, true],
+  ['an API key', { OPENAI_API_KEY: 'k' }, false],
+])('the login of %s, %j, needs a turn: %s', async (_, login, isDue) => {
+  const turn = await machine(login).take();
+  turn?.end(false);
+  expect(turn !== null).toBe(isDue);
+});
+
+test('the others start, and a stop takes effect, once the login is refreshed', async () => {
+  const { save, take } = machine({ refresh: 'first', expires: NOW });
+  const stop = new AbortController();
+  const turn = (await take())!;
+  const [other, stopped] = [take(), deferAbortUntilRefreshed(stop.signal, turn)];
+  stop.abort();
+  expect([await take(AbortSignal.timeout(1)), stopped.aborted]).toEqual([null, false]);
+  save({ refresh: 'second', expires: NOW + 3_600_000 });
+  await turn.over;
+  expect(await other).toBeNull();
+  await expect.poll(() => stopped.aborted).toBe(true);
+});
+
+test('the turn passes on when an agent ends without refreshing, and lapses when the login is not in use', async () => {
+  const { take } = machine({ refresh: 'unused', expires: NOW });
+  const first = (await take())!;
+  const second = take();
+  first.end(false);
+  (await second)!.end(true);
+  expect(await take()).toBeNull();
+});

@@ -1,0 +1,31 @@
+/**
+ * Sends a single request to a model. The types here do not refer to the optional `ai` package, so Skein's published type
+ * declarations can use them.
+ */
+import type { Model } from './model-config.ts';
+import { connectModel } from './provider.ts';
+import type { Tool } from './tools.ts';
+
+export interface SingleTurn {
+  readonly instructions: string;
+  readonly text: string;
+  readonly tools: Readonly<Record<string, Tool>>;
+  readonly timeoutMs: number;
+}
+
+export type SingleAnswer =
+  | {
+      readonly ok: true;
+      readonly text: string;
+      readonly calls: readonly { readonly tool: string; readonly input: unknown }[];
+      readonly finish: string;
+    }
+  | { readonly ok: false; readonly what: string };
+
+/** `project` is where the model's packages are looked for if they are not installed beside Skein. */
+export async function askModelOnce(model: Model, key: string, project: string, turn: SingleTurn): Promise<SingleAnswer> {
+  const { instructions, text, tools, timeoutMs } = turn;
+  const ask = await connectModel(model, key, project);
+  const messages = [{ role: 'user', content: text }] as const;
+  return ask({ instructions, messages, tools, idleMs: timeoutMs, signal: AbortSignal.timeout(timeoutMs) });
+}

@@ -1,0 +1,146 @@
+/**
+ * Runs an agent's process and monitors its output as it arrives. Usage is metered and reported, and the process is stopped if it
+ * exceeds a limit or gets stuck in a loop.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
+import { enterDirectory } from './task-directory.ts';
+import { followJournal } from './journal.ts';
+import type { Launch } from './launch.ts';
+import { lineSplitter } from './lines.ts';
+import type { AgentActivityDependencies } from './activity-dependencies.ts';
+import { deferAbortUntilRefreshed, type RefreshLock, acquireRefreshLock } from './login-refresh-lock.ts';
+import { followLogins, type LoginLayers } from './undeclared-logins.ts';
+import { UsageReports } from './usage-reports.ts';
+import { journalReader, usageReader, type Usage } from './usage.ts';
+
+export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
+export const KEEP_BYTES: number = 1024 * 1024;
+// Token bucket for loop detection: the burst size in lines (about 3 ms of work) and the refill rate, which no real agent reaches.
+// Lines beyond it skip detection, so heavy output cannot stall the host. The output limit ends such a process.
+const LOOP_CHECK_BURST = 512;
+const LOOP_CHECKS_PER_MS = 2;
+const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; shorter than another model step
+
+export interface AgentProcessOutcome {
+  readonly result: ExecResult;
+  readonly usage: Usage;
+  readonly looped: boolean;
+  readonly over: work.Over | null;
+}
+
+export async function runMonitored(launch: Launch, payload: work.AgentPayload, io: ActivityIo, dependencies: AgentActivityDependencies): Promise<AgentProcessOutcome> {
+  const refreshLock = await acquireRefreshLock(launch.logins, io.signal);
+  let layers: LoginLayers | null = null;
+  try {
+    layers = await followLogins(launch.loginFolders);
+    const sandbox = layers === null ? launch.sandbox : { ...launch.sandbox, caches: layers.caches };
+    return await monitor({ ...launch, sandbox }, payload, io, dependencies, refreshLock);
+  } finally {
+    layers?.close();
+    refreshLock?.end(false);
+  }
+}
+
+async function monitor(
+  { argv, env, stdin, sandbox, stopSignal, session, journal, logins }: Launch,
+  payload: work.AgentPayload,
+  io: ActivityIo,
+  dependencies: AgentActivityDependencies,
+  refreshLock: RefreshLock | null,
+): Promise<AgentProcessOutcome> {
+  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices });
+  const newJournalReader = journalReader(payload.agent.usage, new Date().toISOString());
+  let journalTokens: number | null = null;
+  const usage = (): Usage => {
+    const printed = reader.usage();
+    if (journalTokens === null) return printed;
+    // Prefer the session log's count, because Codex prints the total of its whole session. Gemini prints this attempt's total,
+    // including routing calls that its log omits, so take the larger value there.
+    return { ...printed, tokens: payload.agent.usage === 'gemini-json' ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens };
+  };
+  const detector = dependencies.loop();
+  const metered = dependencies.meter?.(payload.task.id, payload.agent.name, payload.budget);
+  const stop = new AbortController();
+  let looped = false;
+  let over: work.Over | null = null;
+  let stopping: NodeJS.Timeout | undefined;
+  let loopCheckBudget = LOOP_CHECK_BURST;
+  let since = performance.now();
+  let tokensAtLimit = Infinity; // the token count at which a limit was first exceeded
+  const reports = new UsageReports(async (used) => dependencies.onUsage?.(payload, used));
+  const meter = (): void => {
+    if (payload.agent.usage === 'none') return;
+    const used = usage();
+    if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
+    const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
+    reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
+    if (metered === undefined) return;
+    over ??= metered.at(used);
+    if (over === null) return;
+    // Allow a grace period for the final output, but stop the agent at once if it uses more tokens without finishing.
+    stopping ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
+    if ((used.tokens ?? 0) > tokensAtLimit && !used.saidDone) stop.abort();
+    tokensAtLimit = Math.min(tokensAtLimit, used.tokens ?? 0);
+  };
+  const lines = lineSplitter((line) => {
+    reader.feed(line);
+    meter();
+    const now = performance.now();
+    loopCheckBudget = Math.min(LOOP_CHECK_BURST, loopCheckBudget + (now - since) * LOOP_CHECKS_PER_MS);
+    since = now;
+    if (looped || over !== null || loopCheckBudget < 1) return;
+    loopCheckBudget -= 1;
+    const step = reader.trajectory(line);
+    if (step !== null && detector.feed(step)) {
+      looped = true;
+      stop.abort();
+    }
+  });
+  const timeoutMs = Math.min(payload.agent.timeout, metered?.time?.leftMs ?? Infinity);
+  const ended = new AbortController();
+  const following =
+    journal === null || newJournalReader === null
+      ? null
+      : followJournal({
+          ...journal,
+          session: () => reader.usage().session,
+          reader: newJournalReader,
+          onTokens: (tokens) => {
+            journalTokens = tokens;
+            meter();
+          },
+          ended: ended.signal,
+        }).catch(() => {}); // on failure, fall back to the token counts from stdout
+  const running = io.exec(argv, {
+    cwd: enterDirectory(payload),
+    env,
+    timeoutMs,
+    keepBytes: KEEP_BYTES,
+    outputBytesMax: OUTPUT_BYTES_MAX,
+    ...(metered === undefined ? {} : { accounts: metered.accounts }),
+    sandbox,
+    ...(stopSignal === undefined ? {} : { stopSignal }),
+    ...(refreshLock === null ? {} : { refresh: { turn: refreshLock.path, files: logins } }),
+    ...(stdin === undefined ? {} : { stdin }),
+    signal: AbortSignal.any([deferAbortUntilRefreshed(io.signal, refreshLock), stop.signal]),
+    onStdout: (chunk) => lines.push(chunk),
+  });
+  let isInterrupted = true;
+  let result: ExecResult;
+  try {
+    result = await running;
+    isInterrupted = io.signal.aborted || result.ended === 'cancelled';
+  } finally {
+    ended.abort();
+    lines.end();
+    await following;
+    clearTimeout(stopping);
+    metered?.end();
+    await reports.close(isInterrupted);
+  }
+  if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
+  const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? metered?.time?.over : undefined;
+  return { result, usage: usage(), looped, over: over ?? result.over ?? timeViolation ?? null };
+}

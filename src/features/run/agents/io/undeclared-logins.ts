@@ -1,0 +1,93 @@
+/**
+ * Preserves the login of an agent program that has no preset and no `state:` setting. The sandbox discards writes to HOME, but a
+ * refresh token is single-use, so discarding its replacement would log the user out. The login folder therefore gets an on-disk
+ * overlay, from which only refreshed tokens are copied back to the user's file.
+ */
+import { mkdirSync, mkdtempSync, readdirSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, join, relative } from 'node:path';
+import { credentialPaths } from '../../workspace/io/environment/credentials.ts';
+import type { CacheLayer } from '../../../../runtime/embedded/exec.ts';
+import { containsLogin } from '../../../../runtime/embedded/login-file.ts';
+import { namesIn, realPath, removeAll, within } from '../../../../runtime/embedded/paths.ts';
+import { recordCopies, saveTokens } from '../../../../runtime/embedded/supervisor/login-copies.ts';
+import { layersOnDisk, viewStore } from '../../../../runtime/embedded/supervisor/sandbox.ts';
+import { collectErrors, readLoginEntries } from '../../../../runtime/embedded/supervisor/state-view.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface LoginFolder {
+  /** Absolute, with symbolic links resolved. */
+  readonly path: string;
+  /** Its login files, relative to `path`. */
+  readonly files: readonly string[];
+}
+
+export interface LoginLayers {
+  readonly caches: readonly CacheLayer[];
+  /** Saves the tokens one last time and removes the overlays. Call it after the program has exited. */
+  close(): void;
+}
+
+const POLL_MS = 100;
+/** A subfolder with more entries than this is assumed to contain sessions or a cache, and is not searched. */
+const ENTRIES_MAX = 64;
+
+/**
+ * Finds the folders that are named after a word in `argv` and contain a login. Files that the sandbox hides or that are already
+ * `writable` are excluded.
+ */
+export function findUndeclaredLogins(argv: readonly string[], env: Env, writable: readonly string[]): LoginFolder[] {
+  const home = env.HOME ?? homedir();
+  const words = argv.flatMap((argument) => argument.split(/[\s'";&|()]+/)).map((word) => basename(word));
+  const bases = [env.XDG_CONFIG_HOME || join(home, '.config'), env.XDG_DATA_HOME || join(home, '.local', 'share')];
+  const paths = [...new Set(words)]
+    .filter((word) => /^\w[\w.-]*$/.test(word) && !['cache', 'config', 'local'].includes(word))
+    .flatMap((name) => [join(home, `.${name}`), ...bases.map((base) => join(base, name))])
+    .flatMap((path) => realPath(path) ?? []);
+  if (paths.length === 0) return [];
+  const excluded = [...credentialPaths(env, null), ...writable.map((path) => realPath(path) ?? path)];
+  const isAllowed = (path: string): boolean => !excluded.some((other) => within(path, other));
+  return [...new Set(paths)]
+    .map((path) => ({ path, files: findLoginFiles(path, 1).flatMap((file) => (isAllowed(file) ? relative(path, file) : [])) }))
+    .filter(({ files }) => files.length > 0);
+}
+
+/**
+ * Creates the overlays and polls them for refreshed tokens. Returns null if there are no folders or the machine does not support
+ * on-disk overlays.
+ */
+export async function followLogins(folders: readonly LoginFolder[]): Promise<LoginLayers | null> {
+  if (folders.length === 0 || !(await layersOnDisk(viewStore()))) return null;
+  const store = mkdtempSync(join(viewStore(), `${process.pid}-`));
+  const caches = folders.map(({ path }, index) => ({ path, scratch: join(store, String(index)) }));
+  for (const { scratch } of caches) mkdirSync(scratch);
+  const copies = folders.flatMap(({ path, files }, index) =>
+    files.map((file) => ({ real: join(path, file), copy: join(caches[index]!.scratch, 'upper', file) })),
+  );
+  recordCopies(store, copies);
+  const known = copies.map(() => new Set<string>());
+  const save = (): string[] => copies.flatMap((copy, index) => collectErrors(() => saveTokens(copy, known[index]!)));
+  save();
+  const timer = setInterval(save, POLL_MS).unref();
+  return {
+    caches,
+    close() {
+      clearInterval(timer);
+      // If saving fails, keep the copies so that the next run can retry.
+      if (save().length === 0) collectErrors(() => removeAll(store));
+    },
+  };
+}
+
+function findLoginFiles(folder: string, depth: number): string[] {
+  const found: string[] = [];
+  collectErrors(() => {
+    for (const entry of readdirSync(folder, { withFileTypes: true })) {
+      const path = join(folder, entry.name);
+      if (entry.isDirectory() && depth > 0 && namesIn(path).length <= ENTRIES_MAX) found.push(...findLoginFiles(path, depth - 1));
+      else if (entry.isFile() && entry.name.endsWith('.json') && containsLogin(readLoginEntries(path))) found.push(path);
+    }
+  });
+  return found;
+}

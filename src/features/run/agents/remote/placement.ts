@@ -1,0 +1,145 @@
+/**
+ * Decides on which machine an attempt's agent runs. An attempt is bound to a machine only when its agent starts. Until then it
+ * takes the first free slot anywhere, and an idle machine steals it from one that is slow to prepare its clone.
+ */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { abortsWork } from '../../../../core/protocol/halt-levels.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { StagedAgents } from '../../../../platform/halt/halt-watch.ts';
+import { haltId } from '../../../../core/protocol/index.ts';
+import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../../runtime/embedded/index.ts';
+import type { AskMemory } from '../io/activity-dependencies.ts';
+import { importPack } from '../../workspace/io/index.ts';
+import type { WorkTable } from '../../activities.ts';
+import type { OnUsage } from '../../activity-options.ts';
+import { agentScopes } from '../core/halted-agents.ts';
+import { keepTranscript } from '../../history/transcripts.ts';
+import type { Machine, Machines } from './remote-workers.ts';
+
+const SLOT_POLL_MS = 100;
+/**
+ * A worker has this long to prepare a clone, plus `PREPARE_FACTOR` times the local duration, before an idle machine may steal the
+ * attempt.
+ */
+const PREPARE_MS = 15_000;
+const PREPARE_FACTOR = 2;
+
+export interface PlacementOptions {
+  readonly halts: HaltRegister;
+  /** The run's halt scopes, in addition to `global`. */
+  readonly scopes: readonly string[];
+  readonly limits: work.Limits;
+  /** The agent slots of this machine. */
+  readonly staged: Pick<StagedAgents, 'hasSlot'>;
+  readonly onUsage: OnUsage;
+  readonly askMemory: AskMemory;
+  readonly onWait: (wait: work.Wait) => Promise<void>;
+}
+
+/** A clone on this machine, with the request that a worker needs to make its own. */
+interface Clone {
+  readonly request: work.WorkspacePayload;
+  readonly ms: number;
+}
+
+/**
+ * Wraps the activities so that agents run wherever a slot is free. Remote machines are preferred, because this one also runs the
+ * checks. `wrapLocal` wraps the activities for local use.
+ */
+export function withRemoteAgents(
+  table: WorkTable,
+  machines: Machines | null,
+  { halts, scopes, limits, staged, onUsage, askMemory, onWait }: PlacementOptions,
+  wrapLocal: (table: WorkTable) => WorkTable,
+): WorkTable {
+  const local = wrapLocal(table);
+  if (machines === null) return local;
+  const clones = new Map<string, Clone>();
+  const haltScopesFor = ({ agent }: work.AgentPayload): string[] => ['global', ...scopes, ...agentScopes(agent)];
+
+  /** Runs the agent on a remote machine and applies its change to the local clone. Returns null if the attempt was stolen. */
+  const runOn = async (
+    machine: Machine,
+    payload: work.AgentPayload,
+    { request, ms }: Clone,
+    io: ActivityIo,
+    hasIdleMachine: () => boolean,
+  ): Promise<work.AgentResult | null> => {
+    const halted = (): string => {
+      const [halt] = halts.read().inForce(haltScopesFor(payload));
+      return halt === undefined || !abortsWork(halt) ? '' : `${haltId(halt.order.epoch)} (${halt.level} ${halt.order.scope})`;
+    };
+    const slowAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
+    const isStolen = (): boolean => performance.now() >= slowAt && hasIdleMachine();
+    const recording: Promise<void>[] = [];
+    // Drop the session id. The edits of an interrupted attempt stay on the remote machine, so its session cannot be resumed.
+    const recordUsage = (usage: work.AgentUsage): void => void recording.push(onUsage(payload, { ...usage, session: null }));
+    const remoteAttempt = machine.runAttempt({ workspace: request, agent: payload, limits }, io, {
+      halted,
+      isStolen,
+      onUsage: recordUsage,
+      askMemory: (asked) => askMemory(payload, asked),
+    });
+    const remoteResult = await remoteAttempt.catch(async (error: unknown) => {
+      await Promise.all(recording);
+      throw error;
+    });
+    if (remoteResult === null) return null;
+    const { body, done } = remoteResult;
+    const { result, change, violations, printed, transcript = 0 } = done;
+    keepTranscript(payload, body.subarray(printed, printed + transcript));
+    await importPack(io, payload.repository, body.subarray(printed + transcript));
+    await table['work.workspace']({ ...request, from: change }, io);
+    const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
+    return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
+  };
+
+  const agent: ActivityFunction<work.AgentPayload, work.AgentResult> = async (payload, io) => {
+    const clone = clones.get(payload.workspace);
+    // A goal's programs and recorded agents need files on this machine.
+    if (clone === undefined || payload.agent.only !== null || payload.agent.kind === 'recorded')
+      return local['work.agent'](payload, io);
+    const report = (why: string): Promise<void> => onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
+    const slow = new Set<Machine>();
+    const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
+    const isHalted = (): boolean => halts.read().inForce(haltScopesFor(payload)).length > 0;
+    const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(slow) !== null);
+    for (let isWaiting = false; ;) {
+      io.signal.throwIfAborted();
+      // While a halt is being lifted in stages, agents run only here, where the stages are enforced.
+      const isStaged = halts.read().stage(haltScopesFor(payload)).share < 100;
+      const machine = isStaged ? null : machines.free(isWaiting ? new Set() : slow);
+      // A halt frees the slots of the agents that it stops. A waiting attempt must not take one, because it would be charged and
+      // then stopped.
+      if ((machine === null && !isStaged && !hasLocalSlot()) || (isWaiting && isHalted())) {
+        if (!isWaiting) await report('waits for its turn: no machine has a free slot');
+        isWaiting = true;
+        await sleep(SLOT_POLL_MS, undefined, { signal: io.signal });
+      } else if (isWaiting) {
+        await report(''); // another attempt may take the slot during this await, so loop and look again
+        isWaiting = false;
+        slow.clear();
+      } else if (machine === null) return local['work.agent'](payload, io);
+      else {
+        slow.add(machine);
+        const result = await runOn(machine, payload, clone, io, hasIdleMachine);
+        if (result !== null) return result;
+      }
+    }
+  };
+
+  return {
+    ...local,
+    'work.workspace': async (request, io) => {
+      const result = await local['work.workspace'](request, io);
+      clones.set(result.path, { request, ms: result.ms });
+      return result;
+    },
+    'work.agent': agent,
+    'work.discard': (payload, io) => {
+      for (const [path, { request }] of clones)
+        if (request.task === payload.task && request.fence === payload.fence) clones.delete(path);
+      return local['work.discard'](payload, io);
+    },
+  };
+}

@@ -1,0 +1,257 @@
+/**
+ * The run's side of the connection to remote workers. Each worker machine runs `skein worker` in its own clone of the repository,
+ * where an agent gets a private clone, its task and its limits just as it would locally. Its change comes back as a git pack and
+ * is applied to the attempt's local clone, from where it is collected, checked and landed as usual.
+ *
+ *   work.workspace (local) ─▶ work.agent ─ remote slot free? ─▶ send base ─▶ clone, run agent ─▶ return change
+ *                                        └ no: run locally                   (on the worker)     └▶ apply to the local clone
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import {
+  ActivityError,
+  type ActivityIo,
+  type CommandStream,
+  commandStream,
+  type ControlAnswer,
+  type ControlRequest,
+  InterruptedError,
+} from '../../../../runtime/embedded/index.ts';
+import { createPack } from '../../workspace/io/index.ts';
+import { MachineConnection } from '../io/index.ts';
+import { machineCommand } from '../../plan/prepare.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import type { Outcome } from '../../../../platform/types.ts';
+import type { FromWorker, ToWorker } from './worker.ts';
+
+const CONNECT_MS = 60_000; // allows for `npx` and a login over a slow link
+const CLOSE_MS = 15_000;
+/** The delay before reconnecting, and how long a faulty machine gets no attempts. */
+const RETRY_MS = 10_000;
+const WATCH_MS = 100; // how often a remote attempt is checked for halts and for an idle machine that steals it
+
+type Ended = FromWorker & { readonly do: 'done' | 'failed' };
+
+interface Supervision {
+  /** Returns the halt that stops the attempt, or '' if there is none. */
+  readonly halted: () => string;
+  /** Whether another machine should take over the attempt. It is polled until the agent starts. */
+  readonly isStolen: () => boolean;
+  readonly onUsage: (usage: work.AgentUsage) => void;
+  readonly askMemory: (request: ControlRequest) => Promise<ControlAnswer>;
+}
+
+interface PendingAttempt extends Pick<Supervision, 'onUsage' | 'askMemory'> {
+  readonly resolve: (ended: Ended, body: Buffer) => void;
+  readonly reject: (error: Error) => void;
+  readonly onReady: () => void;
+}
+
+interface Connection {
+  readonly line: MachineConnection<ToWorker, FromWorker>;
+  readonly stream: CommandStream;
+  /** How many agents the worker can run at once. */
+  readonly places: number;
+  /** The commits that the worker is known to have. */
+  readonly tips: Set<string>;
+  readonly confirms: boolean;
+}
+
+export class Machine {
+  readonly name: string;
+  readonly #version: string;
+  readonly #sandbox: work.RunSpec['sandbox'];
+  readonly #attempts = new Map<number, PendingAttempt>();
+  #connection: Connection | null = null;
+  #next = 1;
+  #reconnectTimer: NodeJS.Timeout | undefined;
+  #isClosed = false;
+  /** The machine gets no attempts until this time, because it was slow or failed. */
+  #pausedUntil = 0;
+
+  constructor(name: string, version: string, sandbox: work.RunSpec['sandbox']) {
+    this.name = name;
+    this.#version = version;
+    this.#sandbox = sandbox;
+  }
+
+  get places(): number {
+    return this.#connection?.places ?? 0;
+  }
+
+  get free(): number {
+    return performance.now() < this.#pausedUntil ? 0 : this.places - this.#attempts.size;
+  }
+
+  /** Connects to the worker. Rejects with an `ActivityError` that explains why it cannot be used. */
+  async connect(): Promise<void> {
+    const stream = commandStream(machineCommand(this.name));
+    const hello = Promise.withResolvers<FromWorker & { do: 'hello' }>();
+    const line = new MachineConnection<ToWorker, FromWorker>(
+      stream.stream,
+      (message, body) => {
+        if (message.do === 'hello') return hello.resolve(message);
+        const pending = this.#attempts.get(message.id);
+        if (message.do === 'ready') return pending?.onReady();
+        if (message.do === 'usage') return pending?.onUsage(message.usage);
+        if (message.do === 'memory')
+          return void pending?.askMemory(message.request).then((answer) => line.send({ do: 'answer', call: message.call, answer }));
+        this.#attempts.delete(message.id);
+        pending?.resolve(message, body);
+      },
+      (why) => {
+        hello.reject(new Error(why));
+        void stream.close();
+        if (this.#connection?.line === line) this.#onConnectionLost(why);
+      },
+    );
+    const timeout = setTimeout(() => hello.reject(new Error(`no response within ${CONNECT_MS / 1000} s`)), CONNECT_MS);
+    try {
+      const { version, places, sandbox, tips, confirms = false } = await hello.promise;
+      if (version !== this.#version)
+        throw new Error(`it has skein ${version} and this machine has ${this.#version}; install the same version on both`);
+      if (this.#sandbox === 'full' && sandbox !== 'full')
+        throw new Error(`its sandbox is ${sandbox}, but this run uses a full sandbox`);
+      this.#connection = { line, stream, places, tips: new Set(tips), confirms };
+      if (this.#isClosed) await this.close(); // closed while connecting
+    } catch (cause) {
+      line.close();
+      const errorOutput = await stream.close();
+      const why = `${(cause as Error).message}${errorOutput === '' ? '' : `: ${errorOutput}`}`;
+      throw new ActivityError(`${this.name} cannot be used: ${why}`, { retryable: true, cause });
+    } finally {
+      clearTimeout(timeout);
+    }
+  }
+
+  /** Handles a lost connection: interrupts its attempts, which the run retries on any machine, and schedules a reconnect. */
+  #onConnectionLost(why: string): void {
+    this.#connection = null;
+    const left = [...this.#attempts.values()];
+    this.#attempts.clear();
+    for (const { reject } of left) reject(new InterruptedError(`the connection to ${this.name} was lost: ${why}`));
+    this.#reconnect();
+  }
+
+  #reconnect(): void {
+    if (this.#isClosed) return;
+    this.#reconnectTimer = setTimeout(() => void this.connect().catch(() => this.#reconnect()), RETRY_MS).unref();
+  }
+
+  /**
+   * Runs an attempt on the worker and returns its result, with the change as a git pack. Returns null if it was stolen before its
+   * agent started.
+   */
+  async runAttempt(
+    { workspace, agent, limits }: Pick<ToWorker & { do: 'try' }, 'workspace' | 'agent' | 'limits'>,
+    io: ActivityIo,
+    { halted, isStolen, onUsage, askMemory }: Supervision,
+  ): Promise<{ readonly done: FromWorker & { do: 'done' }; readonly body: Buffer } | null> {
+    const { line, tips, confirms } = this.#connection!;
+    const id = this.#next++;
+    const ended = Promise.withResolvers<readonly [Ended, Buffer] | null>();
+    ended.promise.catch(() => {});
+    let stage: 'packing' | 'preparing' | 'started' | 'stolen' = 'packing';
+    let why = '';
+    const stop = (): void => line.send({ do: 'stop', id });
+    const onReady = (): void => {
+      if (stage !== 'preparing') return;
+      stage = 'started';
+      line.send({ do: 'go', id });
+    };
+    // The attempt keeps its slot until the worker answers, even if it is stolen, so that a hung machine gets no more work.
+    this.#attempts.set(id, {
+      resolve: (message, body) => ended.resolve([message, body]),
+      reject: ended.reject,
+      onReady,
+      onUsage,
+      askMemory,
+    });
+    const watching = setInterval(() => {
+      if (why !== '') return;
+      if ((why = halted()) !== '') return stop();
+      if (stage !== 'preparing' || io.signal.aborted || !isStolen()) return;
+      stage = 'stolen';
+      this.#pausedUntil = performance.now() + RETRY_MS;
+      stop();
+      ended.resolve(null);
+    }, WATCH_MS);
+    try {
+      const wanted = [workspace.base, ...(workspace.from === null ? [] : [workspace.from])];
+      const missing = wanted.filter((commit) => !tips.has(commit));
+      const packs = await Promise.all(missing.map((commit) => createPack(io, workspace.repository, commit, [...tips]))).catch(
+        (error: unknown) => {
+          this.#attempts.delete(id);
+          throw error;
+        },
+      );
+      for (const [i, pack] of packs.entries()) {
+        line.send({ do: 'keep' }, pack);
+        tips.add(missing[i]!);
+      }
+      line.send({ do: 'try', id, workspace, agent, limits, confirm: confirms });
+      stage = confirms ? 'preparing' : 'started';
+      io.signal.addEventListener('abort', stop, { once: true });
+      if (io.signal.aborted || why !== '') stop();
+      const [message, body] = (await ended.promise) ?? [];
+      if (message?.do === 'done') return { done: message, body: body! };
+      for (const commit of missing) tips.delete(commit); // storing this commit may be what failed, so send it again next time
+      if (message === undefined) return null;
+      if (message.interrupted && why === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
+      if (message.interrupted) throw new InterruptedError(why === '' ? message.detail : why);
+      throw new ActivityError(`on ${this.name}: ${message.detail}`, message);
+    } finally {
+      clearInterval(watching);
+      io.signal.removeEventListener('abort', stop);
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    clearTimeout(this.#reconnectTimer);
+    this.#connection?.line.close();
+    if (this.#connection === null) return;
+    const { stream } = this.#connection;
+    this.#connection = null;
+    stream.stream.writable.end(); // the worker then removes its clones and exits
+    const timeout = setTimeout(() => void stream.close(), CLOSE_MS);
+    await stream.closed;
+    clearTimeout(timeout);
+  }
+}
+
+export class Machines {
+  readonly #machines: readonly Machine[];
+
+  private constructor(machines: readonly Machine[]) {
+    this.#machines = machines;
+  }
+
+  /** Connects to all machines or to none, because a named machine that is unavailable is an error that the user should see. */
+  static async open(
+    names: readonly string[],
+    { version, sandbox }: { readonly version: string; readonly sandbox: work.RunSpec['sandbox'] },
+  ): Promise<Outcome<Machines>> {
+    const all = new Machines(names.map((name) => new Machine(name, version, sandbox)));
+    const tried = await Promise.allSettled(all.#machines.map((machine) => machine.connect()));
+    const problems = tried.flatMap((one) => (one.status === 'rejected' ? [(one.reason as Error).message] : []));
+    if (problems.length === 0) return { ok: true, value: all };
+    await all.close();
+    const next = 'run skein doctor on that machine, in its clone of this repository';
+    return refuse('missing', problems[0]!, problems.slice(1), next);
+  }
+
+  /** The total number of remote agent slots. */
+  get places(): number {
+    return this.#machines.reduce((sum, { places }) => sum + places, 0);
+  }
+
+  /** Returns the machine with the most free slots, apart from `except`, or null if none has a free slot. */
+  free(except: ReadonlySet<Machine>): Machine | null {
+    const [most] = this.#machines.filter((machine) => !except.has(machine)).toSorted((a, b) => b.free - a.free);
+    return most !== undefined && most.free > 0 ? most : null;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#machines.map((machine) => machine.close()));
+  }
+}

@@ -1,0 +1,209 @@
+/**
+ * Implements `skein worker`, which runs agents for a run on another machine. Each agent works in a private clone of this
+ * machine's repository, and its change is sent back as a git pack. No checks run here and nothing lands here. When the connection
+ * closes, the worker removes everything that it created.
+ */
+import { createHash } from 'node:crypto';
+import { availableParallelism, freemem } from 'node:os';
+import type { work } from '../../../../core/contracts/index.ts';
+import {
+  ActivityError,
+  type ActivityIo,
+  type ControlAnswer,
+  type ControlRequest,
+  detectSandbox,
+  direct,
+  InterruptedError,
+  createStateDirectory,
+  repositoryPlaces,
+  type TwoWayStream,
+} from '../../../../runtime/embedded/index.ts';
+import type { AskMemory } from '../io/activity-dependencies.ts';
+import { createPack, importPack, listTips } from '../../workspace/io/index.ts';
+import { MachineConnection } from '../io/index.ts';
+import { AGENT_MEMORY_BYTES } from '../../plan/prepare.ts';
+import { takeTranscript } from '../../history/transcripts.ts';
+import { removeOrphanedRuns, removeUnrecordedRun, openUnrecordedRun } from '../../unrecorded-run.ts';
+import type { OnUsage } from '../../activity-options.ts';
+
+/** Messages from the run's machine to the worker. */
+export type ToWorker =
+  /** Comes with a git pack of a base commit, which the worker stores for later clones. */
+  | { readonly do: 'keep' }
+  | {
+      readonly do: 'try';
+      readonly id: number;
+      readonly workspace: work.WorkspacePayload;
+      readonly agent: work.AgentPayload;
+      readonly limits: work.Limits;
+      /** The worker answers `ready` and waits for `go` before it starts the agent. */
+      readonly confirm?: boolean;
+    }
+  | { readonly do: 'go'; readonly id: number }
+  | { readonly do: 'answer'; readonly call: number; readonly answer: ControlAnswer }
+  | { readonly do: 'stop'; readonly id: number };
+
+/** Messages from the worker to the run's machine. */
+export type FromWorker =
+  | {
+      readonly do: 'hello';
+      readonly version: string;
+      /** How many agents the worker can run at once. */
+      readonly places: number;
+      readonly sandbox: work.RunSpec['sandbox'];
+      readonly tips: readonly string[];
+      /** True if the worker supports `confirm`. */
+      readonly confirms?: boolean;
+    }
+  /** The clone is prepared. Until `go`, the attempt can move to another machine at no cost. */
+  | { readonly do: 'ready'; readonly id: number }
+  /** What a running agent has used so far. */
+  | { readonly do: 'usage'; readonly id: number; readonly usage: work.AgentUsage }
+  /** A request to the run's memory, which gets an `answer`. */
+  | { readonly do: 'memory'; readonly id: number; readonly call: number; readonly request: ControlRequest }
+  /**
+   * The attempt has ended. The body has the agent's output (`printed` bytes), its transcript (`transcript` bytes) and the pack of
+   * its change.
+   */
+  | {
+      readonly do: 'done';
+      readonly id: number;
+      readonly result: work.AgentResult;
+      readonly change: string;
+      readonly violations: readonly work.Violation[];
+      readonly printed: number;
+      readonly transcript?: number;
+    }
+  | {
+      readonly do: 'failed';
+      readonly id: number;
+      readonly detail: string;
+      readonly retryable: boolean;
+      /** True if the cause was outside the agent, such as a halt or a killed helper process. */
+      readonly interrupted: boolean;
+    };
+
+const PREFIX = 'for-'; // keeps these runs apart from the local, numbered ones
+
+/** Violations that only the worker can detect. The run's machine finds all others again in the change. */
+const WORKER_ONLY_RULES: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
+
+/** Serves the run at the other end of `ends` until the connection closes. */
+export async function workFor(
+  top: string,
+  ends: TwoWayStream,
+  { version, passEnv }: { readonly version: string; readonly passEnv: readonly string[] },
+): Promise<void> {
+  createStateDirectory(repositoryPlaces(top).home);
+  await removeOrphanedRuns(top, PREFIX);
+  const sandbox = (await detectSandbox()).mode;
+  const tips = await listTips({ exec: direct }, top);
+  const aborters = new Map<number, AbortController>();
+  /** Callbacks that release the attempts which are waiting for `go`, by id. */
+  const confirmations = new Map<number, () => void>();
+  const answers = new Map<number, (answer: ControlAnswer) => void>();
+  let calls = 0;
+  const running = new Set<Promise<void>>();
+  let packsStored: Promise<void> = Promise.resolve();
+  const disconnected = Promise.withResolvers<void>();
+  const line = new MachineConnection<FromWorker, ToWorker>(
+    ends,
+    (message, pack) => {
+      if (message.do === 'stop') return aborters.get(message.id)?.abort();
+      if (message.do === 'go') return confirmations.get(message.id)?.();
+      if (message.do === 'answer') return answers.get(message.call)?.(message.answer);
+      if (message.do === 'keep') {
+        packsStored = packsStored
+          .catch(() => {}) // the attempt that needed that pack has failed, so it will be sent again
+          .then(() => importPack({ exec: direct }, top, pack));
+        return void packsStored.catch(() => {});
+      }
+      const stop = new AbortController();
+      aborters.set(message.id, stop);
+      const done = attempt(message, packsStored, stop.signal).finally(() => {
+        aborters.delete(message.id);
+        confirmations.delete(message.id);
+        running.delete(done);
+      });
+      running.add(done);
+    },
+    () => disconnected.resolve(),
+  );
+  const hosts = new Map<string, ReturnType<typeof openUnrecordedRun>>();
+  /** The id of each running attempt, by its workspace. */
+  const ids = new Map<string, number>();
+  const onUsage: OnUsage = async ({ workspace }, usage) => {
+    const id = ids.get(workspace);
+    if (id !== undefined) line.send({ do: 'usage', id, usage });
+  };
+
+  const askMemory: AskMemory = async ({ workspace }, request) => {
+    const [id, call] = [ids.get(workspace), (calls += 1)];
+    if (id === undefined) return { ok: false, detail: 'the attempt has ended' };
+    const answered = new Promise<ControlAnswer>((resolve) => answers.set(call, resolve));
+    line.send({ do: 'memory', id, call, request });
+    return answered.finally(() => answers.delete(call));
+  };
+
+  const waitForGo = async (id: number, signal: AbortSignal): Promise<void> => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    confirmations.set(id, resolve);
+    signal.addEventListener('abort', () => resolve(), { once: true });
+    line.send({ do: 'ready', id });
+    if (!signal.aborted) await promise;
+  };
+
+  const attempt = async (message: ToWorker & { do: 'try' }, bases: Promise<void>, signal: AbortSignal): Promise<void> => {
+    const { id, workspace, agent, limits } = message;
+    // Runs from different repositories may have the same number, so include a hash of the path.
+    const origin = createHash('sha256').update(workspace.repository).digest('hex').slice(0, 8);
+    const run = `${PREFIX}${origin}-${workspace.run}`;
+    const localFields = { run, repository: top };
+    try {
+      let host = hosts.get(run);
+      if (host === undefined) hosts.set(run, (host = openUnrecordedRun(top, run, { limits, passEnv, onUsage, askMemory })));
+      const { table, io: sharedIo } = await host;
+      const io: ActivityIo = { ...sharedIo, signal, idempotencyKey: `${run}/${id}` };
+      await bases.catch((cause: Error) => {
+        throw new InterruptedError(`the base commit could not be stored on the worker: ${cause.message}`);
+      });
+      const { path } = await table['work.workspace']({ ...workspace, ...localFields }, io);
+      if (message.confirm === true) await waitForGo(id, signal);
+      if (signal.aborted) {
+        await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
+        throw new InterruptedError('the attempt was stopped before its agent started');
+      }
+      const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
+      ids.set(path, id);
+      const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);
+      const result = await working.finally(() => ids.delete(path));
+      const transcript = takeTranscript({ ...agent, ...localFields });
+      const { fence, base } = workspace;
+      const taken = await table['work.take'](
+        { ...localFields, task: agent.task.id, fence, workspace: path, base, spec: agent.task },
+        io,
+      );
+      if (taken === null) throw new InterruptedError('the workspace was removed before the change could be collected');
+      const printed = result.output === null ? Buffer.alloc(0) : await io.blobs.get(result.output);
+      const change = await createPack(io, top, taken.commit, [base]);
+      const violations = taken.violations.filter(({ rule }) => WORKER_ONLY_RULES.has(rule));
+      line.send(
+        { do: 'done', id, result, change: taken.commit, violations, printed: printed.length, transcript: transcript.length },
+        Buffer.concat([printed, transcript, change]),
+      );
+      await table['work.discard']({ run, task: agent.task.id, fence }, io);
+    } catch (error) {
+      const detail = error instanceof Error ? error.message : String(error);
+      const retryable = error instanceof ActivityError && error.retryable;
+      line.send({ do: 'failed', id, detail, retryable, interrupted: error instanceof InterruptedError || signal.aborted });
+    }
+  };
+
+  const agents = Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES)));
+  line.send({ do: 'hello', version, places: agents, sandbox, tips, confirms: true });
+  await disconnected.promise;
+  for (const stop of aborters.values()) stop.abort();
+  for (const host of hosts.values()) await (await host.catch(() => null))?.close();
+  await Promise.all(running);
+  for (const run of hosts.keys()) await removeUnrecordedRun(top, run);
+}

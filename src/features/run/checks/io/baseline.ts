@@ -1,0 +1,198 @@
+/**
+ * Implements the `work.baseline` activity. It runs the checks on the base tree twice to detect flaky ("unstable") results, and
+ * diagnoses checks that cannot be used.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
+import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
+import { userPath } from '../../workspace/io/environment/env.ts';
+import { readTree } from '../../workspace/io/repository/read-tree.ts';
+import { BaselineRuns } from './baseline-runs.ts';
+import type { Checks } from './checker.ts';
+import { isLoadFailure } from './parse/crashes.ts';
+import { redetectChecks, isDetected } from './redetect.ts';
+import { mayBuild } from './script.ts';
+import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
+import { verdictDifferences, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
+
+const BASELINE_SHARE = 0.5; // share of the remaining time limit that reruns may use; the tasks need the rest
+
+export function baselineActivity(checks: Checks): ActivityFunction<work.BaselinePayload, work.BaselineResult> {
+  return async (payload, baseIo) => {
+    const io = seedingCaches(baseIo);
+    // Detect the checks again, because `skein land` takes a baseline of a later commit than the one they were detected in.
+    const specs = payload.checks.some(isDetected)
+      ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
+      : payload.checks;
+    const buildResult = async (
+      found: readonly Verdict[],
+      unstable: readonly string[],
+      serial: boolean,
+      notes: readonly string[],
+    ): Promise<work.BaselineResult> => {
+      const described = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
+      const diagnosis = new Diagnosis(payload, checks, io);
+      const unusable: work.UnusableCheck[] = [];
+      const absent: string[] = [];
+      for (const verdict of described) {
+        const note = await setAsideNote(verdict, described, diagnosis, userPath(checks.env));
+        const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
+        if (problem !== null) unusable.push(problem);
+        if (note !== null) absent.push(note);
+      }
+      return {
+        verdicts: found.map(summarizeVerdict),
+        blob: await io.blobs.put(JSON.stringify(described)),
+        unstable,
+        serial,
+        notes: [...notes, ...absent, ...(await diagnosis.ignoredFileNotes(found))],
+        red: described.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
+        ...(unusable.length === 0 ? {} : { unusable }),
+      };
+    };
+    const keys = await checks.keys(payload, specs, io);
+    // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
+    const kept = (await checks.cachedVerdicts(keys, specs)).flatMap((verdict) => (verdict !== null && isClean(verdict) ? [verdict] : []));
+    if (kept.length === specs.length) return buildResult(kept, [], false, []);
+
+    const began = performance.now();
+    const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
+    const runs = new BaselineRuns(checks, payload, io);
+    const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
+    // Do not cache a verdict that was not reproduced.
+    if (!serial && isOwn)
+      await checks.cacheVerdicts(
+        keys.filter((_, index) => isClean(verdicts[index]!)),
+        verdicts.filter(isClean),
+      );
+    await checks.prune();
+    const result = await buildResult(verdicts, unstable, serial, notes);
+    if (!io.signal.aborted) await runs.discard();
+    return result;
+  };
+}
+
+interface Measurement {
+  readonly verdicts: readonly Verdict[];
+  readonly unstable: readonly string[];
+  readonly serial: boolean;
+  readonly notes: readonly string[];
+  /** False when the tree's own dependencies could not be installed. */
+  readonly isOwn: boolean;
+}
+
+/**
+ * Runs the checks twice concurrently. The two runs may conflict on a port or slow each other down, so checks that fail or differ
+ * are rerun serially.
+ */
+async function measure(
+  runs: BaselineRuns,
+  specs: readonly work.CheckSpec[],
+  hasTimeFor: (ms: number) => boolean,
+): Promise<Measurement> {
+  const [first, second] = await settleBoth([runs.pass('first', specs, true), runs.pass('second', specs)]);
+  const notes = [...new Set([...first.notes, ...second.notes])];
+  const isOwn = first.problem === null && second.problem === null;
+  const agreed = { verdicts: first.verdicts, unstable: [], serial: false, notes, isOwn };
+  const disagreed = verdictDifferences(first.verdicts, second.verdicts);
+  const doubtful = specs.filter(
+    (spec, index) =>
+      mayBeCausedByLoad(spec, first.verdicts[index]!) || verdictDifferences([first.verdicts[index]!], [second.verdicts[index]!]).length > 0,
+  );
+  if (doubtful.length === 0) return agreed;
+
+  const last = specs.indexOf(doubtful.at(-1)!);
+  const again = specs.filter((spec, index) => doubtful.includes(spec) || (index < last && mayBuild(spec.command)));
+  const before = again.map((spec) => first.verdicts[specs.indexOf(spec)]!);
+  const took = before.reduce((sum, verdict) => sum + verdict.durationMs, 0);
+  const both = first.verdicts.map((verdict, index) => mergeVerdicts(verdict, second.verdicts[index]!));
+  if (!hasTimeFor(disagreed.length === 0 ? took : 2 * took)) {
+    if (disagreed.length === 0)
+      return { ...agreed, notes: [...notes, 'the time limit is too short to rerun the failing checks alone'] };
+    // There is no time for serial reruns, so treat the results that differed as unstable and add a note.
+    const many = disagreed.length === 1 ? 'one result' : `${disagreed.length} results`;
+    const note = `the time limit is too short to rerun the checks one at a time: ${many} that differed between two runs will not count against a change`;
+    return { verdicts: both, unstable: disagreed, serial: true, notes: [...notes, note], isOwn };
+  }
+  const third = await runs.pass('third', again);
+  const changed = disagreed.length > 0 ? disagreed : verdictDifferences(before, third.verdicts);
+  if (changed.length === 0) return agreed;
+  const fourth = await runs.pass('fourth', again);
+  const unstable = verdictDifferences(third.verdicts, fourth.verdicts);
+  const alone = new Map(third.verdicts.map((verdict, index) => [verdict.check, mergeVerdicts(verdict, fourth.verdicts[index]!)]));
+  const found =
+    disagreed.length > 0
+      ? `two runs of the same tree disagreed (${formatNames(changed)})`
+      : `checks that failed side by side gave other results alone (${formatNames(changed)})`;
+  const conclusion = unstable.length === 0 ? 'one at a time they agree' : `one at a time ${unstable.length} of them still disagree`;
+  const verdicts = both.map((verdict) => alone.get(verdict.check) ?? verdict);
+  return { verdicts, unstable, serial: true, notes: [...notes, `${found}; ${conclusion}: checks run one at a time`], isOwn };
+}
+
+/** Whether a failure could have been caused by machine load. Lint findings and missing programs do not depend on load. */
+function mayBeCausedByLoad({ kind }: work.CheckSpec, verdict: Verdict): boolean {
+  if (verdict.status === 'unavailable') return verdict.exitCode === null && verdict.cause.includes('killed');
+  return !isClean(verdict) && (kind === 'tests' || verdict.findings.length === 0);
+}
+
+function isClean(verdict: Verdict): boolean {
+  return verdict.status === 'green' && testsInState(verdict, 'fail').length === 0;
+}
+
+const FAILURE_LINES = 20; // per check; enough to start with, and 256 checks still fit in a record
+const FAILURE_LINE_MAX = 200;
+const DETAILED_CHECKS_MAX = 16;
+
+/** Summarises a failing check for the user: its failing tests and findings, or else the last lines of its output. */
+function failureLines(verdict: work.CheckVerdict, at: number): { check: string; lines: string[] }[] {
+  if (verdict.status !== 'red' && verdict.status !== 'timed-out') return [];
+  const failing = testsInState(verdict, 'fail');
+  // If the tests could not even be loaded, the last lines explain why.
+  const isCrash = failing.length + testsInState(verdict, 'pass').length === 0 && verdict.findings.some(isLoadFailure);
+  const details = isCrash ? [] : [...failing, ...verdict.findings];
+  const lines = details.length > 0 ? details : verdict.tail.trimEnd().split('\n').slice(-FAILURE_LINES);
+  const shown = lines.slice(0, at < DETAILED_CHECKS_MAX ? FAILURE_LINES : 1).map((line) => line.slice(0, FAILURE_LINE_MAX));
+  return [{ check: verdict.check, lines: shown }];
+}
+
+/** Like `Promise.all`, but waits for both jobs before rejecting, so that neither keeps running unobserved. */
+async function settleBoth<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[T, T]> {
+  const [a, b] = await Promise.allSettled(jobs);
+  if (a.status === 'rejected') throw a.reason;
+  if (b.status === 'rejected') throw b.reason;
+  return [a.value, b.value];
+}
+
+/**
+ * Merges two verdicts that disagree into the stricter baseline. The better status and any pass count, but tests that appear in
+ * only one run are dropped.
+ */
+function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
+  const better = rank(b.status) > rank(a.status) ? b : a;
+  const other = better === a ? b : a;
+  const tests =
+    better.tests === null || other.tests === null
+      ? null
+      : Object.fromEntries(
+          Object.entries(better.tests)
+            .filter(([name]) => other.tests![name] !== undefined)
+            .map(([name, state]) => [name, state === 'pass' || other.tests![name] === 'pass' ? 'pass' : state] as const),
+        );
+  const findings = [...better.findings];
+  const left = new Map<string, number>();
+  for (const finding of findings) left.set(finding, (left.get(finding) ?? 0) + 1);
+  for (const finding of other.findings) {
+    const had = left.get(finding) ?? 0;
+    if (had > 0) left.set(finding, had - 1);
+    else findings.push(finding);
+  }
+  return { ...better, tests, findings: findings.toSorted() };
+}
+
+function rank(status: work.CheckVerdict['status']): number {
+  return { green: 3, red: 2, 'timed-out': 1, unavailable: 0 }[status];
+}
+
+function formatNames(names: readonly string[]): string {
+  return names.length <= 5 ? names.join(', ') : `${names.slice(0, 5).join(', ')} and ${names.length - 5} more`;
+}

@@ -1,0 +1,321 @@
+/**
+ * Runs checks on git trees in fresh, temporary checkouts, and caches the verdicts by tree. It only collects results. The
+ * activities that use it decide what they mean.
+ */
+import { createHash } from 'node:crypto';
+import { mkdirSync, realpathSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
+import { copyGrantedFiles, grantedFilesStamp } from '../../workspace/io/environment/granted-files.ts';
+import { childEnv, dependencyStamp, provideDependencies, toolchainSettings, userPath } from '../../workspace/io/index.ts';
+import type { DependencyProblem } from '../../workspace/io/environment/tree-dependencies.ts';
+import { releaseCheckout } from '../../workspace/io/repository/checkout-pool.ts';
+import { removeInBackground } from '../../workspace/io/repository/remove-tree.ts';
+import { redetectChecks, isDetected, treeOnDisk } from './redetect.ts';
+import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
+import { mayBuild } from './script.ts';
+import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
+import { notRunVerdict, summarizeVerdict, type Verdict } from './verdicts.ts';
+
+export interface CheckActivities {
+  readonly places: Places;
+  /** Checks out the tree into a new directory that shares nothing writable with the repository. */
+  readonly checkout: (tree: string, into: string, io: ActivityIo) => Promise<void>;
+  /** The user's environment. Default: that of this process. */
+  readonly env?: Readonly<Record<string, string | undefined>>;
+  readonly passEnv?: readonly string[];
+  readonly access?: work.Access | undefined;
+  /** Called with each baseline verdict as its check finishes. */
+  readonly onVerdict?: (verdict: work.VerdictSummary) => void;
+}
+
+type OnVerdict = (summary: work.VerdictSummary, verdict: Verdict) => void;
+
+const SETUP_TIMEOUT_MS = 600_000;
+
+/** Identifies a tree to check and how to prepare its checkout. */
+export interface TreeOfRun {
+  readonly run: string;
+  readonly repository: string;
+  readonly tree: string;
+  readonly setup: string | null;
+  readonly sandbox: work.RunSpec['sandbox'];
+  readonly installOnline?: boolean;
+}
+
+export interface RunChecks {
+  readonly verdicts: readonly Verdict[];
+  readonly notes: readonly string[];
+  readonly problem: DependencyProblem | null;
+}
+
+/** The result of preparing a checkout. `failed` is the verdict that all checks get if the `setup` command failed. */
+export interface CheckoutStatus {
+  readonly failed: Omit<work.CheckVerdict, 'check'> | null;
+  readonly notes: readonly string[];
+  readonly problem: DependencyProblem | null;
+}
+
+export interface Request {
+  /** In the order in which they run. */
+  readonly checks: readonly work.CheckSpec[];
+  /** If true, auto-detected checks are replaced by those detected in this tree. */
+  readonly redetect?: boolean;
+  /**
+   * Selects the checks whose verdicts are needed (default: all). Any other check runs only if it may build something that these
+   * need.
+   */
+  readonly wants?: (check: work.CheckSpec) => boolean;
+  readonly serial: boolean;
+  /** If true, cached verdicts are ignored. */
+  readonly again?: boolean;
+}
+
+export interface Measured {
+  /** Every check of the request, after detection. */
+  readonly checks: readonly work.CheckSpec[];
+  /** Results of the selected checks, or empty if there is a `problem`. New verdicts have not been cached yet. */
+  readonly results: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict }[];
+  readonly problem: DependencyProblem | null;
+}
+
+/**
+ * The check runner. There is one per process and repository, because it caches data that is the same for all trees and queues
+ * serial checks.
+ */
+export class Checks {
+  readonly options: CheckActivities;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly #cache: VerdictCache;
+  #node: Promise<string> | null = null;
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(options: CheckActivities) {
+    this.options = options;
+    this.#cache = verdictCache(options.places.verdicts);
+    this.env = options.env ?? process.env;
+  }
+
+  async keys(target: TreeOfRun, checks: readonly work.CheckSpec[], io: ActivityIo): Promise<readonly string[]> {
+    const conditions = await this.#conditions(target, io);
+    return checks.map((check) => checkCacheKey(conditions, check));
+  }
+
+  /** Returns the cached verdict of each check, or null. */
+  async cachedVerdicts(keys: readonly string[], checks: readonly work.CheckSpec[]): Promise<readonly (Verdict | null)[]> {
+    const found: (Verdict | null)[] = [];
+    for (const [index, key] of keys.entries()) {
+      const verdict = this.#isCaching ? await this.#cache.get(key) : null;
+      found.push(verdict === null ? null : { ...verdict, check: checks[index]!.name });
+    }
+    return found;
+  }
+
+  async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
+    if (!this.#isCaching) return;
+    for (const [index, verdict] of verdicts.entries()) if (!verdict.cached) await this.#cache.put(keys[index]!, verdict);
+  }
+
+  prune(): Promise<void> {
+    return this.#cache.prune();
+  }
+
+  /** Checks a tree with its own dependencies. No checkout is made if all verdicts are cached. */
+  async measure(target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
+    const { wants = () => true } = request;
+    const conditions = await this.#conditions(target, io);
+    const detections = textCache(this.options.places.verdicts);
+    const detectionKey = verdictKey([conditions, 'checks of the tree', JSON.stringify(request.checks)]);
+    const lookUp = async (checks: readonly work.CheckSpec[]): Promise<Plan> => {
+      const wanted = checks.filter(wants);
+      const keys = wanted.map((check) => checkCacheKey(conditions, check));
+      const kept = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
+      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: kept[index]! })) };
+    };
+    let plan: Plan | null = null;
+    if (request.redetect === true && request.checks.some(isDetected)) {
+      const known = await detections.get(detectionKey);
+      if (known !== null) plan = await lookUp(JSON.parse(known) as work.CheckSpec[]);
+    } else plan = await lookUp(request.checks);
+    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map());
+
+    // Detect checks in the checkout that is needed anyway, before dependencies and setup add files to it.
+    const detect = async (directory: string): Promise<void> => {
+      if (plan !== null) return;
+      const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this.env);
+      await detections.put(detectionKey, JSON.stringify(checks));
+      plan = await lookUp(checks);
+    };
+    const job = async (checkout: Checkout, options: RunCheckOptions, ready: CheckoutStatus): Promise<Measured> => {
+      const { checks, rows } = plan!;
+      if (ready.problem !== null) return { checks, results: [], problem: ready.problem };
+      const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
+      const last = checks.findLastIndex((check) => missing.has(check));
+      const needed = checks.slice(0, last + 1).filter((check) => missing.has(check) || mayBuild(check.command));
+      const verdicts = await runAll(needed, checkout, options, ready);
+      return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])));
+    };
+    return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
+  }
+
+  /** Runs all checks in order in one fresh checkout. Falls back to the user's packages if the tree's own cannot be installed. */
+  async runFresh(
+    target: TreeOfRun,
+    checks: readonly work.CheckSpec[],
+    label: string,
+    io: ActivityIo,
+    onVerdict?: OnVerdict,
+  ): Promise<RunChecks> {
+    return this.withCheckout(target, label, io, async (checkout, options, ready) => ({
+      verdicts: await runAll(checks, checkout, options, ready, onVerdict),
+      notes: ready.problem === null ? ready.notes : [...ready.notes, ready.problem.detail],
+      problem: ready.problem,
+    }));
+  }
+
+  /**
+   * Runs a job in a fresh, fully prepared checkout, and then releases it. `inspect` is called first, while it has only the
+   * tracked files.
+   */
+  async withCheckout<T>(
+    target: TreeOfRun,
+    label: string,
+    io: ActivityIo,
+    job: (checkout: Checkout, options: RunCheckOptions, ready: CheckoutStatus) => Promise<T>,
+    inspect?: (directory: string) => Promise<void>,
+  ): Promise<T> {
+    const { places, passEnv = [] } = this.options;
+    const name = createHash('sha256')
+      .update([target.repository, target.run, io.idempotencyKey, label].join('\0'))
+      .digest('hex')
+      .slice(0, 12);
+    const checkoutParent = join(places.workspaces(target.run), 'checks', name);
+    // Keep the path short, because tools create sockets in TMPDIR and socket paths are limited to 107 bytes.
+    const temp = join(realpathSync.native(tmpdir()), `skein-${name}`);
+    try {
+      await clear(places, checkoutParent, temp); // remove leftovers of a crashed try with the same key
+      mkdirSync(checkoutParent, { recursive: true });
+      mkdirSync(temp, { recursive: true, mode: 0o700 });
+      const directory = join(realpathSync.native(checkoutParent), 'tree');
+      await this.options.checkout(target.tree, directory, io);
+      await inspect?.(directory);
+      const running = { exec: io.exec, signal: io.signal, sandbox: target.sandbox, env: this.env, passEnv };
+      const dependencies = await provideDependencies({
+        ...running,
+        clone: directory,
+        repository: target.repository,
+        prepared: places.prepared,
+        online: target.installOnline === true,
+        setup: target.setup,
+      });
+      await copyGrantedFiles(target.repository, directory, this.options.access);
+      const checkout: Checkout = { directory, source: target.repository, temp, dependencies };
+      const options: RunCheckOptions = { ...running, blobs: io.blobs };
+      const failed = target.setup === null ? null : await setUp(target.setup, checkout, options);
+      return await job(checkout, options, { failed, notes: dependencies.notes, problem: dependencies.problem });
+    } finally {
+      releaseCheckout(join(checkoutParent, 'tree'));
+      await clear(places, checkoutParent, temp);
+    }
+  }
+
+  /** Caching is off if checks may use local services, because their state is not part of the cache key. */
+  get #isCaching(): boolean {
+    return (this.options.access?.services.length ?? 0) === 0;
+  }
+
+  /** Hashes everything that a verdict depends on, apart from the check itself. */
+  async #conditions(target: TreeOfRun, io: ActivityIo): Promise<string> {
+    const passed = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
+    // Cache only success, so that an interrupted query is repeated.
+    this.#node ??= this.#nodeVersion(io).catch((error: unknown) => {
+      this.#node = null;
+      throw error;
+    });
+    return verdictKey([
+      target.tree,
+      target.setup,
+      await this.#node,
+      `${process.platform} ${process.arch}`,
+      target.sandbox,
+      userPath(this.env),
+      passed,
+      ...toolchainSettings(this.env),
+      await dependencyStamp(target.repository, this.env),
+      JSON.stringify(this.options.access ?? null),
+      await grantedFilesStamp(target.repository, this.options.access),
+    ]);
+  }
+
+  /** If `serial` is set, runs jobs one at a time, for checks that would conflict on ports or databases. */
+  async #serialized<T>(serial: boolean, job: () => Promise<T>): Promise<T> {
+    if (!serial) return job();
+    const before = this.#queue;
+    const queued = before.then(job, job);
+    this.#queue = queued.catch(() => undefined);
+    return queued;
+  }
+
+  async #nodeVersion(io: ActivityIo): Promise<string> {
+    const env = childEnv({ from: this.env, temp: tmpdir(), port: 0 });
+    const result = await io.exec(['node', '--version'], {
+      cwd: tmpdir(),
+      env,
+      timeoutMs: 10_000,
+      keepBytes: 256,
+      outputBytesMax: 4096,
+    });
+    return result.ended === 'exit' ? result.stdout.toString('utf8').trim() : 'no node';
+  }
+}
+
+interface Plan {
+  readonly checks: readonly work.CheckSpec[];
+  readonly rows: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict | null }[];
+}
+
+function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>): Measured {
+  return { checks, results: rows.map((row) => ({ ...row, verdict: row.verdict ?? fresh.get(row.spec)! })), problem: null };
+}
+
+function checkCacheKey(conditions: string, check: work.CheckSpec): string {
+  const { command, directory, kind, junit = null, sarif = null, sarifLevel = null } = check;
+  return verdictKey([conditions, command, directory, kind, junit, sarif, sarifLevel]);
+}
+
+/** Runs the checks in order, because a later check may use what an earlier one built. */
+async function runAll(
+  checks: readonly work.CheckSpec[],
+  checkout: Checkout,
+  options: RunCheckOptions,
+  { failed }: CheckoutStatus,
+  onVerdict?: OnVerdict,
+): Promise<Verdict[]> {
+  const verdicts: Verdict[] = [];
+  for (const check of checks) {
+    if (options.signal.aborted) break;
+    const verdict = failed === null ? await runCheck(check, checkout, options) : { ...failed, check: check.name };
+    verdicts.push(verdict);
+    onVerdict?.(summarizeVerdict(verdict), verdict);
+  }
+  if (options.signal.aborted) throw new ActivityError('the checks were cancelled', { retryable: true });
+  return verdicts;
+}
+
+/** Ignores errors. A leftover directory only wastes disk space, and is removed when old runs are pruned. */
+async function clear({ trash }: Places, ...directories: readonly string[]): Promise<void> {
+  for (const directory of directories) await removeInBackground(directory, trash).catch(() => undefined);
+}
+
+/** Runs the user's `setup:` command. Returns null on success, or else the verdict that every check gets. */
+async function setUp(line: string, checkout: Checkout, options: RunCheckOptions): Promise<Omit<work.CheckVerdict, 'check'> | null> {
+  const result = await runInCheckout(line, '', checkout, { ...options, network: true }, SETUP_TIMEOUT_MS);
+  if (result.ended === 'exit' && result.exitCode === 0) return null;
+  const output = `${result.stdout.toString('utf8')}\n${result.stderr.toString('utf8')}`.trim();
+  const how =
+    result.ended === 'exit' ? `exit code ${result.exitCode}` : `${result.ended}${result.error === '' ? '' : `: ${result.error}`}`;
+  return notRunVerdict(`setup failed (${how}): ${line}`, output, result.durationMs);
+}

@@ -1,0 +1,286 @@
+/**
+ * Detects a repository's checks from its files: package scripts, pytest, go, cargo, Maven, make, just and CI workflows. `checks:`
+ * in skein.yaml replaces detection. Nothing is run here, so the checks can be shown to the user first.
+ */
+import { existsSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import { versionFiles } from '../../workspace/io/environment/ignored.ts';
+import { packagesToBuild } from './built-packages.ts';
+import { addFurtherChecks, SkippedChecks } from './further-checks.ts';
+import { installCommand, type PackageManager, detectPackageManager, findJsPackages, findUninstalledPackage } from './packages.ts';
+import { pathInDirectory, goModules, checkLabel, projectRoots } from './projects.ts';
+import { hasReporters, scriptChecks } from './script-checks.ts';
+import { classifyCommand } from './script.ts';
+import { INSTALL, onPath, type Unavailable } from './tools.ts';
+import type { Tree } from './tree.ts';
+
+export interface ChecksConfig {
+  /** Replaces everything that would be detected. */
+  readonly checks?: readonly (
+    | string
+    | {
+        readonly name?: string;
+        readonly run: string;
+        readonly kind?: work.CheckSpec['kind'];
+        readonly directory?: string;
+        /** In milliseconds. */
+        readonly timeout?: number;
+        /** Glob of the JUnit XML reports that the check writes. */
+        readonly junit?: string;
+        readonly sarif?: string;
+        readonly sarifLevel?: NonNullable<work.CheckSpec['sarifLevel']>;
+        /** Where the user defined it. Default: `skein.yaml checks`. */
+        readonly source?: string;
+      }
+  )[];
+  /** A shell command that prepares a fresh clone. */
+  readonly setup?: string;
+}
+
+export interface Detection {
+  readonly checks: readonly work.CheckSpec[];
+  readonly packageManager: PackageManager | null;
+  readonly setup: string | null;
+  readonly unavailable: readonly Unavailable[];
+  readonly notes: readonly string[];
+}
+
+export const NO_CHECKS = 'no checks found, so changes cannot be verified; name commands under checks: in skein.yaml';
+
+/** The default time limit of a check. `minutes:` in skein.yaml sets a longer one. */
+const CHECK_TIMEOUT_MS = 600_000;
+/** The limits of the `RunSpec` contract. */
+const CHECKS_MAX = 256;
+const NAME_MAX = 200;
+const COMMAND_MAX = 4096;
+
+/**
+ * Detects the checks in `tree`. `top` is the user's working tree, which is consulted only for untracked things such as installed
+ * dependencies.
+ */
+export async function detectChecks(
+  top: string,
+  tree: Tree,
+  config: ChecksConfig = {},
+  path: string = process.env.PATH ?? '',
+): Promise<Detection> {
+  const files = new Set(tree.treeFiles);
+  const notes: string[] = [];
+  const unavailable: Unavailable[] = [];
+  const checks: work.CheckSpec[] = [];
+  const notRun = new SkippedChecks();
+  const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
+    if (check.command.length > COMMAND_MAX) {
+      unavailable.push({
+        check: check.name,
+        cause: `its command is longer than ${COMMAND_MAX} characters`,
+        todo: 'put it in a script file',
+      });
+      return;
+    }
+    if (checks.some((other) => other.command === check.command && other.directory === check.directory)) return;
+    if (checks.length >= CHECKS_MAX) {
+      if (checks.length === CHECKS_MAX)
+        notes.push(`more than ${CHECKS_MAX} checks: the rest is not run; name the ones that matter under checks: in skein.yaml`);
+      return;
+    }
+    let name = check.name.length > NAME_MAX - 6 ? `${check.name.slice(0, NAME_MAX - 7)}…` : check.name;
+    for (let n = 2; checks.some((other) => other.name === name); n += 1) name = `${check.name.slice(0, NAME_MAX - 6)} (${n})`;
+    checks.push({ ...check, name, timeout: check.timeout ?? CHECK_TIMEOUT_MS });
+  };
+  const requireTool = async (tool: string, check: string): Promise<boolean> => {
+    if (await onPath(tool, path)) return true;
+    if (!unavailable.some((other) => other.check === check && other.cause.startsWith(`${tool} `)))
+      unavailable.push({ check, cause: `${tool} is not on PATH`, todo: INSTALL[tool] ?? `install ${tool}` });
+    return false;
+  };
+
+  const packages = await findJsPackages(tree, files, notes);
+  const packageManager = packages.length === 0 ? null : await detectPackageManager(packages[0]!, files, path, notes);
+  if (packageManager !== null && !packageManager.found)
+    unavailable.push({
+      check: packageManager.name,
+      cause: `${packageManager.name} is not on PATH (${packageManager.source} asks for it)`,
+      todo: installCommand(packageManager),
+    });
+  if (packageManager !== null && config.setup === undefined) {
+    const uninstalled = await findUninstalledPackage(top, packages, files);
+    if (uninstalled !== null)
+      unavailable.push({
+        check: 'dependencies',
+        cause: `${uninstalled === '' ? '' : `${uninstalled}: `}dependencies are declared but not installed (no node_modules)`,
+        todo: `${uninstalled === '' ? '' : `cd ${uninstalled} && `}${packageManager.name} ${packageManager.name === 'npm' && files.has(pathInDirectory(uninstalled, 'package-lock.json')) ? 'ci' : 'install'}`,
+      });
+  }
+
+  if (config.checks !== undefined) {
+    for (const given of config.checks) {
+      const check = typeof given === 'string' ? { run: given } : given;
+      const directory = (check.directory ?? '').replaceAll(/^\.?\/+|\/+$/g, '').replace(/^\.$/, '');
+      const reported = check.junit !== undefined ? 'tests' : (check.sarif ?? check.sarifLevel) === undefined ? null : 'findings';
+      add({
+        name: check.name ?? check.run,
+        command: check.run,
+        directory,
+        kind: check.kind ?? reported ?? classifyCommand(check.run, check.name ?? guessPurpose(check.run)),
+        source: check.source ?? 'skein.yaml checks',
+        ...(check.junit === undefined ? {} : { junit: check.junit }),
+        ...(check.sarif === undefined ? {} : { sarif: check.sarif }),
+        ...(check.sarifLevel === undefined ? {} : { sarifLevel: check.sarifLevel }),
+        ...(check.timeout === undefined ? {} : { timeout: check.timeout }),
+      });
+    }
+  } else {
+    const scripts =
+      packageManager === null
+        ? null
+        : scriptChecks(
+            packages,
+            await packagesToBuild(top, tree, packages),
+            packageManager,
+            files,
+            !(await hasReporters(tree)),
+            add,
+            unavailable,
+            notes,
+          );
+    for (const directory of projectRoots(files, [
+      'pytest.ini',
+      'pyproject.toml',
+      'setup.cfg',
+      'setup.py',
+      'tox.ini',
+      'requirements.txt',
+    ]))
+      await pythonChecks(directory);
+    if (
+      ![...files].some((file) =>
+        /(?:^|\/)(?:pytest\.ini|pyproject\.toml|setup\.cfg|setup\.py|tox\.ini|requirements\.txt)$/.test(file),
+      )
+    )
+      await pythonChecks('');
+    for (const directory of goModules(files))
+      if (await requireTool('go', 'go test ./...'))
+        add({
+          name: checkLabel(directory, 'go test ./...'),
+          command: 'go test -v ./...',
+          directory,
+          kind: 'tests',
+          source: pathInDirectory(directory, 'go.mod'),
+        });
+    for (const directory of projectRoots(files, ['Cargo.toml']))
+      if (await requireTool('cargo', 'cargo test'))
+        add({
+          name: checkLabel(directory, 'cargo test'),
+          command: 'cargo test --workspace --no-fail-fast',
+          directory,
+          kind: 'tests',
+          source: pathInDirectory(directory, 'Cargo.toml'),
+        });
+    await javaChecks();
+    await targetChecks();
+    await addFurtherChecks({
+      tree,
+      packages,
+      checks,
+      notes,
+      notRun,
+      add,
+      addScript: (one, script) => scripts?.add(one, script, true),
+      runs: (one, script) => scripts?.runs(one, script) ?? false,
+      nameOf: (one, script) => checkLabel(one.directory, `${packageManager?.name} run ${script}`),
+      isInstalled: (tool, directory) => onPath(tool, pathIn(directory, ['node_modules/.bin', '.venv/bin', 'venv/bin'])),
+    });
+    notes.push(...notRun.notes());
+  }
+  const generated = await versionFiles(top);
+  if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
+  if (checks.length === 0 && unavailable.length === 0) notes.push(NO_CHECKS);
+  return { checks, packageManager, setup: config.setup ?? null, unavailable, notes };
+
+  function pathIn(directory: string, bins: readonly string[]): string {
+    return [...bins.flatMap((bin) => [join(top, directory, bin), join(top, bin)]), path].join(delimiter);
+  }
+
+  async function javaChecks(): Promise<void> {
+    const maven = projectRoots(files, ['pom.xml']);
+    for (const directory of maven) {
+      // Use the wrapper only if it has already downloaded Maven, which it would otherwise try to do.
+      const isWrapped = files.has(pathInDirectory(directory, 'mvnw')) && existsSync(join(homedir(), '.m2', 'wrapper', 'dists'));
+      const name = checkLabel(directory, 'mvn test');
+      if (isWrapped || (await requireTool('mvn', name)))
+        add({
+          name,
+          command: `${isWrapped ? './mvnw' : 'mvn'} --batch-mode --offline --fail-at-end test`,
+          directory,
+          kind: 'tests',
+          source: pathInDirectory(directory, 'pom.xml'),
+        });
+    }
+    for (const directory of projectRoots(files, ['build.gradle', 'build.gradle.kts']))
+      if (!maven.includes(directory))
+        notRun.add(
+          checkLabel(directory, `${files.has(pathInDirectory(directory, 'gradlew')) ? './gradlew' : 'gradle'} --offline test`),
+          'Gradle is not detected',
+        );
+  }
+
+  async function pythonChecks(directory: string): Promise<void> {
+    const below = [...files].filter((file) => directory === '' || file.startsWith(`${directory}/`));
+    const hasTests = below.some((file) => /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/.test(file));
+    const isConfigured =
+      files.has(pathInDirectory(directory, 'pytest.ini')) ||
+      /^\[tool\.pytest/m.test((await tree.readFile(pathInDirectory(directory, 'pyproject.toml'))) ?? '') ||
+      /^\[tool:pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'setup.cfg'))) ?? '') ||
+      /^\[pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'tox.ini'))) ?? '');
+    if (!hasTests && !isConfigured) return;
+    if (!(await onPath('pytest', pathIn(directory, ['.venv/bin', 'venv/bin'])))) {
+      await requireTool('pytest', checkLabel(directory, 'pytest'));
+      return;
+    }
+    add({
+      name: checkLabel(directory, 'pytest'),
+      command: 'pytest',
+      directory,
+      kind: 'tests',
+      source: isConfigured ? 'pytest settings' : 'test_*.py',
+    });
+  }
+
+  /** Adds make and just targets only for kinds of check that are still missing, since they usually wrap the same commands. */
+  async function targetChecks(): Promise<void> {
+    for (const [file, tool] of [
+      ['GNUmakefile', 'make'],
+      ['makefile', 'make'],
+      ['Makefile', 'make'],
+      ['justfile', 'just'],
+      ['Justfile', 'just'],
+      ['.justfile', 'just'],
+    ] as const) {
+      const text = files.has(file) ? await tree.readFile(file) : null;
+      if (text === null) continue;
+      const targets = ['lint', 'check', 'test'].filter((target) =>
+        tool === 'make'
+          ? new RegExp(`^(?:[^\\s:=#]+\\s+)*${target}(?:\\s+[^\\s:=#]+)*\\s*::?(?!=)`, 'm').test(text)
+          : new RegExp(`^@?${target}(?:\\s[^:\\n]*)?:(?!=)`, 'm').test(text),
+      );
+      for (const target of targets) {
+        const kind = target === 'lint' ? 'findings' : 'tests';
+        const covered = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
+        if (covered.length > 0) notRun.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
+        else if (await requireTool(tool, `${tool} ${target}`))
+          add({ name: `${tool} ${target}`, command: `${tool} ${target}`, directory: '', kind, source: file });
+      }
+    }
+  }
+}
+
+/**
+ * Guesses the purpose of an unnamed command. `npm run lint` and `make typecheck` print findings, and anything else is treated as
+ * tests.
+ */
+function guessPurpose(command: string): string {
+  return /lint|type-?check/i.test(command) && !/test|spec/i.test(command) ? 'lint' : 'test';
+}

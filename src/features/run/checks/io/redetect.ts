@@ -1,0 +1,79 @@
+/**
+ * Detects checks again in a later tree of a run, since a change can add, rename or remove them, and matches each earlier check
+ * with its successor.
+ */
+import { lstat, readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import { userPath } from '../../workspace/io/environment/env.ts';
+import { detectChecks } from './detect.ts';
+import type { Tree } from './tree.ts';
+import { WORKFLOW } from './workflows.ts';
+
+const SCRIPT = /(?:^|\/)package\.json scripts\./;
+const OTHER = /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
+const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
+
+/** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */
+export function isDetected({ source }: work.CheckSpec): boolean {
+  return SCRIPT.test(source) || OTHER.test(source) || WORKFLOW.test(source);
+}
+
+/** Returns the checks detected in `tree`, followed by those of `checks` that were not auto-detected. */
+export async function redetectChecks(
+  checks: readonly work.CheckSpec[],
+  tree: Tree,
+  repository: string,
+  env: Readonly<Record<string, string | undefined>>,
+): Promise<work.CheckSpec[]> {
+  const found = await detectChecks(repository, tree, {}, userPath(env));
+  // A tool that was uninstalled since the run began must not make its check disappear.
+  const uninstalled = ({ name }: work.CheckSpec): boolean =>
+    found.unavailable.some(({ check, cause }) => name.endsWith(check) && cause.endsWith(' is not on PATH'));
+  const kept = checks.filter((check) => !isDetected(check) || uninstalled(check));
+  return [...found.checks.filter(({ name }) => !kept.some((check) => check.name === name)), ...kept];
+}
+
+/** Exposes a fresh checkout as a `Tree`. Does not follow links. */
+export async function treeOnDisk(directory: string): Promise<Tree> {
+  const treeFiles: string[] = [];
+  for (const open = ['']; open.length > 0;) {
+    const below = open.pop()!;
+    const entries = await readdir(join(directory, below), { withFileTypes: true }).catch(() => []);
+    if (below !== '' && entries.some(({ name }) => name === '.git')) continue; // skip a submodule
+    for (const entry of entries) {
+      if (!entry.isDirectory()) treeFiles.push(below + entry.name);
+      else if (entry.name !== '.git') open.push(`${below}${entry.name}/`);
+    }
+  }
+  const paths = new Set(treeFiles);
+  return {
+    treeFiles: treeFiles.toSorted(),
+    async readFile(path) {
+      if (!paths.has(path)) return null;
+      const file = await lstat(join(directory, path));
+      return file.isFile() && file.size <= TEXT_BYTES_MAX ? readFile(join(directory, path), 'utf8') : null;
+    },
+  };
+}
+
+/** Matching keys, from strict to loose: the same check, a renamed script, a replaced part of a script, and both. */
+const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
+  ({ name, command }) => `${name}\0${command}`,
+  ({ command, directory }) => `${command}\0${directory}`,
+  ({ name }) => name,
+  ({ source, kind }) => `${source}\0${kind}`,
+  ({ source, kind, directory }) => `${source.replace(/ scripts\..*/, '')}\0${kind}\0${directory}`,
+];
+
+/** Maps the name of each check in `earlier` to its successor in `later`. A removed check has no entry. */
+export function successors(earlier: readonly work.CheckSpec[], later: readonly work.CheckSpec[]): Map<string, work.CheckSpec> {
+  const found = new Map<string, work.CheckSpec>();
+  const left = [...later];
+  for (const matchKey of MATCH_KEYS)
+    for (const check of earlier) {
+      const at = found.has(check.name) ? -1 : left.findIndex((other) => matchKey(other) === matchKey(check));
+      if (at >= 0) found.set(check.name, left.splice(at, 1)[0]!);
+    }
+  return found;
+}

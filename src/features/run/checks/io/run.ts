@@ -1,0 +1,309 @@
+/**
+ * Runs one check in one checkout, without network and within limits, and derives a verdict from its exit status and output.
+ * Whether that verdict lets a change land is decided elsewhere.
+ */
+import { readdir } from 'node:fs/promises';
+import { delimiter, join } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Blobs } from '../../../../runtime/embedded/blobs.ts';
+import type { Exec, ExecResult, Sandbox } from '../../../../runtime/embedded/exec.ts';
+import { registryConfiguration } from '../../workspace/io/environment/credentials.ts';
+import { childEnv, freePort } from '../../workspace/io/environment/env.ts';
+import { languageEnv } from '../../workspace/io/environment/languages.ts';
+import { editableHook, installHookCommand } from '../../workspace/io/environment/languages-editable.ts';
+import { watchReports } from './junit-reports.ts';
+import { compileError } from './parse/crashes.ts';
+import { readFailures } from './parse/failures.ts';
+import { parseOutput, type ParsedOutput } from './parse/index.ts';
+import { extractClues } from './sandbox-causes.ts';
+import { watchSarif, withScan } from './sarif-reports.ts';
+import type { Verdict } from './verdicts.ts';
+
+export interface Checkout {
+  /** The clone. Checks run inside it and may write to it. */
+  readonly directory: string;
+  /** The user's working tree, which provides the installed dependencies. */
+  readonly source: string;
+  /** TMPDIR and caches of this checkout. */
+  readonly temp: string;
+  /** The variables and directories of dependencies that were installed for this tree. */
+  readonly dependencies?: { readonly env: Readonly<Record<string, string>>; readonly directories: readonly string[] };
+}
+
+export interface RunCheckOptions {
+  readonly exec: Exec;
+  readonly blobs: Blobs;
+  readonly sandbox: Sandbox['mode'];
+  /** The user's environment. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly passEnv: readonly string[];
+  readonly signal: AbortSignal;
+  /** False for checks. True for the user's `setup` command, which may download. */
+  readonly network?: boolean;
+}
+
+/** How much output is parsed, enough for about 100,000 test names. If a check prints more, only its counts are used. */
+const READ_BYTES_MAX = 8 * 1024 * 1024;
+/** A check that prints more than this is stopped, since it is broken or would fill the disk. */
+const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
+const TAIL_BYTES = 4096;
+const CAUSE_MAX = 500;
+/** Only the start of the output is searched for the cause, since a program that cannot start reports that immediately. */
+const CAUSE_TEXT_MAX = 64 * 1024;
+
+const NOT_FOUND = ': not found; install it or the dependencies that provide it';
+
+/** Returns the name of the missing program that kept a check from running, or null for any other verdict. */
+export function missingProgram({ status, cause }: work.CheckVerdict): string | null {
+  const name = status === 'unavailable' && cause.endsWith(NOT_FOUND) ? cause.slice(0, -NOT_FOUND.length) : '';
+  return /^\S+$/.test(name) ? name : null;
+}
+
+export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict> {
+  const newReports = await watchReports(spec, checkout.directory);
+  const newScan = await watchSarif(spec, checkout);
+  const result = await runInCheckout(spec.command, spec.directory, checkout, options, spec.timeout);
+  const { stdout, stderr } = result;
+  const reading = await parseOutput({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
+  const output = reading.text.trim() === '' ? null : await options.blobs.put(reading.text);
+  const reports = await newReports();
+  const plain =
+    reports === null || 'problem' in reports
+      ? await deriveVerdict(spec, result, reading, checkout)
+      : await deriveVerdict(spec, { ...result, truncated: false }, { ...reading, ...reports }, checkout);
+  // Test output can contain anything, so a check that runs tests is read as SARIF only if it declares a report.
+  const hasTests = plain.tests !== null || plain.counts !== null;
+  const scan = hasTests && spec.sarif === undefined ? null : await newScan(result);
+  const verdict = scan === null ? plain : withScan(plain, scan);
+  if (verdict.status !== 'green') {
+    const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(reading.text) } : {};
+    return { ...verdict, ...failing, output, clues: extractClues(reading.text) };
+  }
+  // Without the expected JUnit report, there is no evidence that the tests ran.
+  const missing = reports !== null && 'problem' in reports;
+  return missing
+    ? { ...verdict, output, status: 'unavailable', cause: reports.problem.slice(0, CAUSE_MAX) }
+    : { ...verdict, output };
+}
+
+/** Runs a shell command in the checkout: a check, or the user's `setup` command. */
+export async function runInCheckout(
+  command: string,
+  directory: string,
+  checkout: Checkout,
+  options: RunCheckOptions,
+  timeoutMs: number,
+): Promise<ExecResult> {
+  const language = await languageEnv(checkout.directory, checkout.source, directory, checkout.temp, options.env);
+  const env = childEnv({
+    from: options.env,
+    temp: checkout.temp,
+    port: await freePort(),
+    passEnv: options.passEnv,
+    bins: language.bins,
+    extra: { ...language.extra, ...checkout.dependencies?.env },
+  });
+  const hook = language.editableSites.length > 0 ? await editableHook(checkout.directory, checkout.source, checkout.temp) : null;
+  if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
+  const sites = options.sandbox === 'full' ? language.editableSites : [];
+  const prelude = hook === null ? '' : installHookCommand(hook, sites);
+  const layers = [...(checkout.dependencies?.directories ?? []), ...sites];
+  // A setup command may have to log in to a registry.
+  const readable = [...layers, ...(options.network === true ? registryConfiguration(options.env) : [])];
+  return options.exec(['/bin/sh', '-c', prelude + command], {
+    cwd: join(checkout.directory, directory),
+    env,
+    timeoutMs,
+    keepBytes: READ_BYTES_MAX,
+    outputBytesMax: OUTPUT_BYTES_MAX,
+    sandbox: {
+      mode: options.sandbox,
+      writable: [checkout.directory, checkout.temp],
+      ...(readable.length === 0 ? {} : { layers, readable }),
+      network: options.network ?? false,
+      home: env.HOME!, // older tools keep state in HOME: nyc, coverage, browsers
+    },
+    signal: options.signal,
+  });
+}
+
+/** Derives a verdict from a finished process. Exported for tests with recorded output. */
+export async function deriveVerdict(
+  spec: Pick<work.CheckSpec, 'name' | 'kind' | 'command' | 'timeout' | 'directory'>,
+  result: Pick<ExecResult, 'ended' | 'exitCode' | 'signalName' | 'durationMs' | 'error' | 'truncated'>,
+  reading: ParsedOutput,
+  checkout: Pick<Checkout, 'directory'>,
+): Promise<work.CheckVerdict> {
+  const { text } = reading;
+  const verdict = {
+    check: spec.name,
+    exitCode: result.exitCode,
+    // Truncated output has lost test names, so only the summary counts at its end can be trusted.
+    tests: result.truncated ? null : reading.tests,
+    counts: reading.counts,
+    findings: result.truncated || (spec.kind === 'tests' && result.exitCode === 0) ? [] : reading.findings,
+    durationMs: result.durationMs,
+    cached: false,
+    tail: tail(text),
+    output: null,
+  };
+  const withStatus = (status: work.CheckVerdict['status'], cause: string): work.CheckVerdict => ({
+    ...verdict,
+    status,
+    cause: cause.slice(0, CAUSE_MAX),
+  });
+  if (result.ended === 'not-started') return withStatus('unavailable', `it could not be started: ${result.error}`);
+  if (result.ended === 'timed-out') {
+    const watches = /watching for file changes|waiting for file changes|press (?:h|q|w) to|watch usage/i.test(text);
+    const limit = `it did not finish within ${Math.round(spec.timeout / 1000)} s`;
+    return withStatus(
+      'timed-out',
+      `${limit}${watches ? ' because it watches for changes' : ''}: name a command that exits under checks: in skein.yaml, or raise its \`minutes\``,
+    );
+  }
+  if (result.ended === 'output-limit')
+    return { ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
+  // A check that was killed, by a resource limit, the kernel or a person, has no meaningful result. Mark it unavailable, which is
+  // never cached.
+  if (result.ended === 'over-limit') return { ...withStatus('unavailable', result.error), exitCode: null };
+  if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9)
+    return {
+      ...withStatus('unavailable', 'it was killed, most often because memory ran out: run with fewer agents (--max-agents)'),
+      exitCode: null,
+    };
+  if (result.ended === 'signal' || result.ended === 'cancelled')
+    return { ...withStatus('red', `it was killed by ${result.signalName ?? 'a signal'}`), exitCode: null };
+  if (result.exitCode === 0) return withStatus('green', '');
+  const missing = await findStartFailure(
+    spec,
+    result.exitCode,
+    text.slice(0, CAUSE_TEXT_MAX),
+    verdict.tests !== null,
+    checkout.directory,
+  );
+  if (missing !== null) return withStatus('unavailable', missing);
+  const readOnlyError = /\b(?:EROFS: read-only file system,? ?|Read-only file system\b)[^\n]{0,300}/.exec(text.slice(0, CAUSE_TEXT_MAX));
+  if (readOnlyError !== null && !readOnlyError[0].includes(checkout.directory))
+    return withStatus(
+      'red',
+      `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${readOnlyError[0].trim()}`,
+    );
+  const crash = spec.kind === 'tests' && verdict.findings.length > 0 ? compileError(text) || firstError(text) : '';
+  return withStatus('red', crash || describeFailures(verdict.tests) || firstError(text) || `exit code ${result.exitCode}`);
+}
+
+/** Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. */
+async function findStartFailure(
+  spec: Pick<work.CheckSpec, 'kind' | 'directory'>,
+  exitCode: number | null,
+  text: string,
+  named: boolean,
+  clone: string,
+): Promise<string | null> {
+  if (named) return null;
+  const notFound =
+    /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash|env): (?:line )?(?:\d+: )?(?:exec: )?['‘"]?([^\s:'’"]+)['’"]?: (?:command not found|not found|No such file or directory)/.exec(
+      text,
+    );
+  const makeNotFound = /^g?make(?:\[\d+\])?: ([^\s:]+): (?:Command not found|No such file or directory)$/m.exec(text);
+  if (exitCode === 127 || /^g?make(?:\[\d+\])?: \*\*\* .*\bError 127$/m.test(text))
+    return `${notFound?.[1] ?? makeNotFound?.[1] ?? 'its command'}${NOT_FOUND}`;
+  const denied = /(?:^|\n)(?:\/bin\/)?(?:sh|bash|dash): (?:line )?(?:\d+: )?(\S+): (?:Permission denied|cannot execute)/.exec(
+    text,
+  );
+  if (exitCode === 126 || denied !== null) return `${denied?.[1] ?? 'its command'}: permission denied`;
+  const python = /(?:^|\n)\S*python[\d.]*: No module named (\S+)/.exec(text);
+  if (python !== null) return `Python has no module ${python[1]}: install it in the virtual environment`;
+  if (/Failed to launch (?:the|local) browser|browserType\.launch: /.test(text)) {
+    const why = /\bERROR:\S+\] ([^\n]+)/.exec(text)?.[1];
+    return `its browser does not start here${why === undefined ? '' : `: ${why}`}`;
+  }
+  if (/^\S+\.go:\d+:\d+: .*(?:dial tcp|GOPROXY=off)/m.test(text))
+    return 'a Go module is not on this machine, and checks have no network: go mod download';
+  const artifact =
+    /^\[ERROR\].* in offline mode and the artifact (\S+) has not been downloaded|^\[ERROR\] No plugin found for prefix (\S+)/m.exec(
+      text,
+    );
+  if (artifact !== null) return `Maven lacks ${artifact[1] ?? artifact[2]}, and checks have no network`;
+  const host =
+    /getaddrinfo (?:EAI_AGAIN|ENOTFOUND) (\S+)/.exec(text) ??
+    /Could(?: not|n't) resolve host:? '?([\w.-]+)/.exec(text) ??
+    /(?:Unknown host|UnknownHostException:) ([\w.-]+)/.exec(text) ??
+    /dial tcp: lookup ([\w.-]+)/.exec(text) ??
+    /Temporary failure in name resolution/.exec(text);
+  if (host !== null) return `it needs the network${host[1] === undefined ? '' : ` (${host[1]})`}, which checks do not have`;
+  const crate = /error: no matching package named `([\w-]+)` found[\s\S]{0,1000}offline mode/.exec(text);
+  if (crate !== null) return `the crate ${crate[1]} is not on this machine, and checks have no network: cargo fetch`;
+  if (text.includes('rustup could not choose a version of')) return 'rustup has no toolchain here: rustup default stable';
+  const script =
+    /npm (?:ERR!|error) Missing script: "?([^"\n]+)"?/.exec(text) ?? /ERR_PNPM_NO_SCRIPT\S*\s+Missing script: (\S+)/.exec(text);
+  if (script !== null) return `package.json has no script ${script[1]}`;
+  // An empty require stack means that Node's entry file is missing, rather than a later import.
+  const entry = /Error: Cannot find module '([^']+)'[\s\S]{0,4000}?requireStack: \[\]/.exec(text);
+  if (entry !== null) return `${entry[1]} does not exist`;
+  const target = /(?:^|\n)make: \*\*\* No rule to make target ['‘`"]([^'’`"]+)/.exec(text);
+  if (target !== null && !target[1]!.includes('.')) return `the Makefile has no target ${target[1]}`;
+  if (spec.kind === 'tests') {
+    const needed = /Cannot find (?:package|module) '((?:@[\w.-]+\/)?[\w][\w.-]*)(?:\/[^']*)?'/.exec(text)?.[1];
+    if (needed !== undefined && !(await isPackageInstalled(clone, spec.directory, needed)))
+      return `the package ${needed} is not installed`;
+    const imported = /(?:^|\n)(?:E\s+)?ModuleNotFoundError: No module named '(\w+)/.exec(text)?.[1];
+    if (imported !== undefined && !(await hasModule(join(clone, spec.directory), imported)))
+      return (await hasModule(join(clone, spec.directory, 'src'), imported))
+        ? `the repository's own package ${imported} is not installed: pip install -e .`
+        : `Python has no module ${imported}: install it in the virtual environment`;
+  }
+  return null;
+}
+
+/** Whether Python would find the module in that directory. */
+async function hasModule(directory: string, name: string): Promise<boolean> {
+  const names = await readdir(directory).catch((): string[] => []);
+  return names.includes(name) || names.includes(`${name}.py`);
+}
+
+async function isPackageInstalled(clone: string, directory: string, name: string): Promise<boolean> {
+  for (let at = directory; ; at = at.includes('/') ? at.slice(0, at.lastIndexOf('/')) : '') {
+    if ((await readdir(join(clone, at, 'node_modules', name)).catch(() => null)) !== null) return true;
+    if (at === '') return false;
+  }
+}
+
+const FAILURES_NAMED = 2;
+
+/**
+ * Names the first failing tests, omitting suites that fail only because of them. Returns '' if no test passed, since the error
+ * message is then more useful.
+ */
+function describeFailures(tests: work.CheckVerdict['tests']): string {
+  if (!Object.values(tests ?? {}).includes('pass')) return '';
+  const failed = Object.entries(tests ?? {}).flatMap(([name, state]) => (state === 'fail' ? [name] : []));
+  const own = failed.filter((name) => !failed.some((other) => other.startsWith(`${name} > `)));
+  const named = own.slice(0, FAILURES_NAMED).map((name) => name.slice(0, 150));
+  return own.length === 0
+    ? ''
+    : `fails: ${named.join('; ')}${own.length > named.length ? `; and ${own.length - named.length} more` : ''}`;
+}
+
+/** Returns the first line that describes an error, for one-line reports. */
+function firstError(text: string): string {
+  const line = text.split('\n').find(
+    (each) =>
+      // Skip passing tests, whose names may contain words like "Error".
+      (!/^\s*(?:✔|✓|√|ok )/.test(each) &&
+        /(?:^|\s|\()(?:\w*Error|error|FAIL(?:ED)?|not ok|✖|✕|×|panicked)\b/.test(each.slice(0, 1000))) ||
+      /^\s*(?:✖|✕|×) /.test(each),
+  );
+  return (line ?? '').trim().slice(0, 300);
+}
+
+function tail(text: string): string {
+  const bytes = Buffer.from(text.trimEnd(), 'utf8');
+  // Truncating inside a character leaves replacement characters at the start, so drop them.
+  return bytes.length <= TAIL_BYTES
+    ? bytes.toString('utf8')
+    : bytes
+        .subarray(bytes.length - TAIL_BYTES)
+        .toString('utf8')
+        .replace(/^\uFFFD+/, '');
+}

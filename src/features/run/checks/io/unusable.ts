@@ -1,0 +1,151 @@
+/**
+ * Distinguishes a check that fails because of the code from an "unusable" one, whose result cannot show whether a change made
+ * things worse. For an unusable check it gives the cause and a remedy.
+ */
+import { existsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { isAbsolute } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import { formatMissingFilesHint, type IgnoredFile, listMissingIgnoredFiles } from '../../workspace/io/environment/ignored.ts';
+import { childEnv } from '../../workspace/io/environment/env.ts';
+import type { Checks, TreeOfRun } from './checker.ts';
+import { onPath } from './tools.ts';
+import { isLoadFailure } from './parse/crashes.ts';
+import { missingProgram } from './run.ts';
+import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
+import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
+import { WORKFLOW } from './workflows.ts';
+
+/** Variables that `--pass-env` cannot pass, or that differ in every process. */
+const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
+
+/** Diagnoses the verdicts of one activity. It lists the user's ignored files at most once, and only if a check failed. */
+export class Diagnosis {
+  readonly #target: TreeOfRun;
+  readonly #checks: Checks;
+  readonly #io: ActivityIo;
+  #ignored: Promise<readonly IgnoredFile[]> | null = null;
+
+  constructor(target: TreeOfRun, checks: Checks, io: ActivityIo) {
+    this.#target = target;
+    this.#checks = checks;
+    this.#io = io;
+  }
+
+  /** Returns why the check is unusable, or null if its verdict can be compared with another. */
+  async diagnose(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
+    const cause = (await this.outsideCode(verdict)) ?? withoutResult(verdict, spec);
+    return cause === null ? null : { check: verdict.check, ...cause };
+  }
+
+  /** Returns why the check fails only inside Skein, if its output shows that. */
+  async outsideCode(verdict: Verdict): Promise<Cause | null> {
+    // Skip checks with lint findings, which quote the code and could be mistaken for errors of the tool.
+    if (verdict.status === 'green' || verdict.findings.some((finding) => !isLoadFailure(finding))) return null;
+    const passedEnv = this.#childEnv();
+    return causeOutsideCode(verdict.clues ?? [], {
+      repository: this.#target.repository,
+      sandbox: this.#target.sandbox,
+      access: this.#checks.options.access,
+      withheld: Object.keys(this.#checks.env).filter((name) => !Object.hasOwn(passedEnv, name) && !NOT_PASSABLE.test(name)),
+      ignored: async () => (await this.#ignoredFiles()).map(({ path }) => path),
+    });
+  }
+
+  /** Returns a note about git-ignored files that the failing checks may need, even if their output names none. */
+  async ignoredFileNotes(verdicts: readonly Verdict[]): Promise<string[]> {
+    const bad = verdicts.filter((verdict) => verdict.status !== 'green');
+    if (bad.length === 0) return [];
+    const ignored = await this.#ignoredFiles();
+    const output = bad.map((verdict) => `${verdict.cause}\n${verdict.tail}`).join('\n');
+    const named = ignored.filter((file) => output.includes(file.path.replace(/\/$/, '')));
+    const text = formatMissingFilesHint(named.length > 0 ? named : ignored);
+    return text === '' ? [] : [`${bad.map((verdict) => verdict.check).join(', ')}: failed in a fresh clone; ${text}`];
+  }
+
+  #ignoredFiles(): Promise<readonly IgnoredFile[]> {
+    return (this.#ignored ??= listMissingIgnoredFiles(this.#target.repository, this.#io.exec, this.#childEnv()));
+  }
+
+  #childEnv(): Record<string, string> {
+    return childEnv({ from: this.#checks.env, temp: tmpdir(), port: 0, passEnv: this.#checks.options.passEnv ?? [] });
+  }
+}
+
+/**
+ * Returns the program that a detected `make lint` or `just lint` is missing, if the user lacks it too and other checks run the
+ * tests. The user did not configure that target, so it does not stop the run.
+ */
+export async function absentLinter(verdict: VerdictWithSpec, all: readonly VerdictWithSpec[], path: string): Promise<string | null> {
+  const program = missingProgram(verdict);
+  if (program === null || verdict.spec.kind !== 'findings' || !/^(?:\w*make|\.?just)file$/i.test(verdict.spec.source))
+    return null;
+  const isInstalled = isAbsolute(program) ? existsSync(program) : await onPath(program, path);
+  return isTested(all) && !isInstalled ? program : null;
+}
+
+/**
+ * Whether an optional check is ignored because of its baseline result. A CI linter that already fails here uses different tools
+ * or settings than in CI, so its new findings would not match CI's either.
+ */
+export function isSetAside(baseline: VerdictWithSpec): boolean {
+  const { spec, status } = baseline;
+  if (spec.optional !== true || status === 'green') return false;
+  return isCiLinter(spec) || withoutResult(baseline, spec) !== null;
+}
+
+/** Returns the baseline's note for a check that is ignored without stopping the run, or null for any other check. */
+export async function setAsideNote(
+  verdict: VerdictWithSpec,
+  all: readonly VerdictWithSpec[],
+  diagnosis: Diagnosis,
+  path: string,
+): Promise<string | null> {
+  const linter = await absentLinter(verdict, all, path);
+  if (linter !== null) return `${verdict.check} does not judge changes in this run: ${linter} is not installed`;
+  if (!isSetAside(verdict) || !(isCiLinter(verdict.spec) || isTested(all))) return null;
+  const problem = await diagnosis.diagnose(verdict, verdict.spec);
+  const why = problem === null ? 'It fails here, so this machine differs from CI' : `${problem.cause}. ${problem.remedy}`;
+  return `${verdict.check} does not judge changes until it passes. ${why}`;
+}
+
+const isCiLinter = ({ source, kind }: work.CheckSpec): boolean => WORKFLOW.test(source) && kind !== 'tests';
+
+function isTested(all: readonly VerdictWithSpec[]): boolean {
+  return all.some((other) => other.spec.kind === 'tests' && withoutResult(other, other.spec) === null);
+}
+
+/** Returns why the verdict contains no result that a change could make worse, or null if it has one. */
+export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | null {
+  const { status, cause } = verdict;
+  if (status === 'green') return null;
+  if (status === 'timed-out')
+    return {
+      cause: `It did not finish within ${Math.round(spec.timeout / 1000)} s`,
+      remedy: 'Use --check to name a command that exits, or raise its minutes: under checks: in skein.yaml',
+    };
+  if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
+  const { passed, failed } = summarizeVerdict(verdict);
+  const unloadable = verdict.findings.filter(isLoadFailure).length;
+  // Some runners count a file that fails to load as a failing test.
+  if (passed > 0 || failed > unloadable || verdict.findings.length > unloadable) return null;
+  if (unloadable > 0 || verdict.counts !== null)
+    return {
+      cause: `It fails before any test runs: ${cause}`,
+      remedy: 'Fix that error, prepare the checkout with setup: in skein.yaml, or name another command with --check',
+    };
+  return {
+    cause: `It fails without naming a test or a finding, so a new failure would go unnoticed: ${cause}`,
+    remedy: 'Make it pass, name its JUnit report with junit: under checks: in skein.yaml, or name another command with --check',
+  };
+}
+
+function remedyForUnavailable(cause: string): string {
+  if (cause.startsWith('setup failed')) return 'Correct setup: in skein.yaml';
+  if (cause.endsWith('go mod download')) return 'Run go mod download in the directory of that module';
+  if (cause.startsWith('Maven lacks')) return 'Run mvn test once in your working tree, which downloads it';
+  if (cause.includes('SARIF')) return 'Correct the command of the scanner, or sarif: under checks: in skein.yaml';
+  if (cause.includes('JUnit report')) return 'Correct junit: under checks: in skein.yaml, or the command that writes the report';
+  return 'Install what is missing, prepare the checkout with setup: in skein.yaml, or name another command with --check';
+}

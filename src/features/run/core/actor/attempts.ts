@@ -1,0 +1,356 @@
+/**
+ * The part of the run's actor that takes one attempt through its steps: prepare a workspace, run the agent, collect ("take") its
+ * diff, and vet the diff with quick checks before it enters the landing queue. Each step is an activity whose outcome arrives at
+ * an `on...` method. A `fence` is the attempt number, and rivals are agents that compete on one task.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { agentNamed, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
+import { awaitsReply, hasPendingInput, unreadReplies, withRepliesRead } from '../../agents/core/conversation.ts';
+import { failureText } from '../../verdict/core/failure-text.ts';
+import { interruptedSpending, isPermanentFailure, agentSpending, describeOutcome, describeAgentFailure } from '../outcomes.ts';
+import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
+import { agentPayload, baselinePayload, takePayload, vetPayload, workspacePayload } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { hasSecret, isWaitingForTurn, lastAttempt, allowsEmptyChange, newAttempt, onlyEmpty, withAttempt } from '../records.ts';
+import { asViolations, boundedReasons, isAllowed } from '../../verdict/core/review.ts';
+import { closedFindingCount, currentRound, attemptShare, compactAttempts, trimVetResult } from '../../agents/core/rivals.ts';
+import type { Route } from '../../plan/core/routing/routes.ts';
+import { coauthorsField, screeningReasons } from '../../verdict/core/holds.ts';
+import { admissionReasons } from '../../verdict/core/screening/admissions.ts';
+import { ERRORS_MAX, INTERRUPTIONS_MAX, VIOLATIONS_MAX, DETAIL_MAX } from './bounds.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Metering } from './metering.ts';
+import type { Retries } from './retries.ts';
+
+const FILES_IN_RECORD = 50;
+/** How many characters from the end of the agent's final message (`said`) are kept. */
+const FINAL_MESSAGE_CHARS_MAX = 2000;
+
+export class Attempts {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #metering: Metering;
+  readonly #retries: Retries;
+
+  constructor(state: RunState, stopping: Stopping, metering: Metering, retries: Retries) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#metering = metering;
+    this.#retries = retries;
+  }
+
+  /** Starts a new attempt by preparing its workspace. `budget` is the amount reserved for it, or null if there is no budget. */
+  start(task: work.TaskRecord, { agent, tier, again, why }: Route, budget: number | null): void {
+    const run = this.#state.active;
+    const { spec, tip, tipBaseline } = run;
+    const fence = task.fence + 1;
+    const hasRivals = this.#state.hasRivals(task);
+    const round = hasRivals ? currentRound(spec.agents, task) : null;
+    const { edit = null } = task;
+    const merged = task.merge?.prepared;
+    const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
+    const before = task.attempts.at(-1);
+    const resumed = before?.resumable === true ? before : null;
+    const from = (edit ?? resumed ?? again)?.change ?? merged?.start ?? null;
+    const baseline = merged !== undefined ? merged.baseline.blob : base === tip ? tipBaseline?.blob : before?.baseline;
+    const attempt = {
+      ...newAttempt({ fence, agent, base, tier, budget }, this.#state.now),
+      ...(baseline === undefined ? {} : { baseline }),
+      ...(why === undefined ? {} : { route: why }),
+      ...coauthorsField(run, agent, resumed ?? again),
+      ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
+    };
+    // Only the agent that began a session can resume it.
+    const continues = (resumed !== null || (tier === 2 && !hasRivals)) && before?.agent === agent;
+    const session =
+      continues || (before === undefined ? task.follows !== undefined : before.automatic === true) ? task.session : null;
+    const attempts = [...compactAttempts(task), attempt];
+    const next: work.TaskRecord = {
+      ...task,
+      fence,
+      attempts,
+      session,
+      round: round && { ...round, base },
+      state: 'preparing',
+      detail: '',
+    };
+    this.#state.perform(
+      next,
+      'workspace',
+      'work.workspace',
+      'idempotent',
+      workspacePayload(run, [...this.#state.tasks.values()], next, from),
+    );
+  }
+
+  /** Starts an attempt in which git merges without an agent. Returns `agent`, whose session the task keeps for later attempts. */
+  startMerge(task: work.TaskRecord, agent: string): string {
+    const { active: run, now } = this.#state;
+    const fence = task.fence + 1;
+    const attempt = {
+      ...newAttempt({ fence, agent, base: run.tip, tier: 1, budget: null }, now),
+      automatic: true as const,
+      cost: 0,
+    };
+    const next: work.TaskRecord = { ...task, fence, attempts: [...compactAttempts(task), attempt], state: 'preparing', detail: '' };
+    const payload = { ...baselinePayload(run, now), merge: { commit: task.merge!.commit, task: task.spec.id, fence } };
+    this.#state.perform(next, 'workspace', 'work.baseline', 'idempotent', payload);
+    return agent;
+  }
+
+  #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
+    const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
+    const { base, start, conflicts, conflictsTotal } = prepared;
+    const attempt = { ...lastAttempt(task), base, change: start, baseline: result.blob };
+    const next = { ...withAttempt(task, attempt), merge: { ...task.merge!, prepared }, errors: 0 };
+    const merged = { merging: next.merge.commit, conflicts: conflictsTotal, against: result.blob.sha256 };
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence: attempt.fence, ...merged };
+    this.#state.effects.audit({ kind: 'decision', body });
+    if (conflictsTotal === 0 && !hasPendingInput(task)) return this.#state.enqueue(next, attempt);
+    const ended = { ...attempt, outcome: conflictsTotal === 0 ? 'continued' : 'conflict', endedAt: this.#state.now } as const;
+    const detail = conflictsTotal === 0 ? '' : clip(`conflicts in ${conflicts.join(', ')}`, DETAIL_MAX);
+    this.#state.putTask({ ...withAttempt(next, ended), state: 'ready', detail });
+  }
+
+  onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
+    if (outcome.status !== 'done') return this.#abandon(task, outcome);
+    if (lastAttempt(task).automatic === true) return this.#onMerged(task, outcome.value as unknown as work.BaselineResult);
+    // A run that is stopping, or a cancelled task, must not start an agent.
+    if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
+      return this.#abandon(task, { status: 'cancelled', detail: 'the run stopped before the agent began' });
+    if (lastAttempt(task).editedBy !== undefined) return this.take({ ...task, workspace: outcome.value.path, errors: 0 });
+    const payload = agentPayload(this.#state.active, task, outcome.value, this.#state.tasks);
+    this.#state.perform(
+      {
+        ...withRepliesRead(task),
+        state: 'working',
+        workspace: payload.workspace,
+        session: payload.session,
+        errors: 0,
+        metered: null,
+      },
+      'agent',
+      'work.agent',
+      'once',
+      payload,
+    );
+  }
+
+  /** Records that a dispatched agent is waiting to start for the reason `why`, or has started if `why` is empty. */
+  onWait({ task: id, fence, why }: work.Wait): void {
+    const task = this.#state.tasks.get(id);
+    if (task?.fence === fence && (task.state === 'working' || isWaitingForTurn(task)))
+      this.#state.putTask({ ...task, state: why === '' ? 'working' : 'preparing', detail: why });
+    // The agent was dispatched before the run began to stop.
+    if (this.#state.run?.phase === 'draining') this.#stopping.cancelUnstarted(() => true);
+  }
+
+  onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
+    if (outcome.status !== 'done') return this.#abandon(task, outcome);
+    const { value } = outcome;
+    const attempt = { ...lastAttempt(task), ...estimateFlag([value]) };
+    const cost = this.#metering.charge(task, agentSpending(value));
+    const said =
+      value.said === undefined ? {} : { said: value.said.slice(-attemptShare(task.spec, FINAL_MESSAGE_CHARS_MAX)).replace(/^[\uDC00-\uDFFF]/, '') };
+    const interrupted = { ...withAttempt(task, { ...attempt, ...said }), session: value.session ?? task.session };
+    const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
+    const violations = [...touched, ...(value.violations ?? [])];
+    if (value.provider !== undefined && violations.length === 0)
+      return this.#interrupt(interrupted, cost, this.#metering.providerRefused(attempt.agent, value.provider));
+    this.#state.rateLimits.recordSuccess(attempt.agent, this.#state.now);
+    if (value.over !== undefined && value.over.scope !== 'attempt') {
+      // A shared limit was reached, so the attempt is interrupted and does not count as failed.
+      const detail = formatExceededLimit(value.over, this.#state.active.spec.run);
+      this.#stopping.stop('limit', detail, false);
+      return violations.length === 0
+        ? this.#interrupt(interrupted, cost, detail)
+        : this.#abandon(task, { status: 'cancelled', detail }, cost);
+    }
+    const failure = violations.length > 0 ? failureText({ violations }) : describeAgentFailure(value, this.#state.active.spec.run);
+    const over = value.over === undefined ? {} : { over: value.over };
+    const machineField = value.machine === undefined ? {} : { machine: value.machine };
+    const resultFields = { cost, durationMs: value.durationMs, violations, failure };
+    const next = withAttempt(task, { ...attempt, ...resultFields, ...machineField, ...over, ...said });
+    this.take({ ...next, session: value.session, metered: null });
+  }
+
+  /** Starts the activity that collects and screens the diff in the agent's workspace. */
+  take(task: work.TaskRecord): void {
+    const payload = takePayload(this.#state.active, [...this.#state.tasks.values()], task);
+    this.#state.perform({ ...task, state: 'taking' }, 'take', 'work.take', 'idempotent', payload);
+  }
+
+  onTake(task: work.TaskRecord, outcome: Outcome<work.TakeResult | null>): void {
+    if (outcome.status !== 'done') {
+      // The agent's work is paid for and still in its workspace, so keep it to be collected later.
+      if (this.#state.active.cancelling) return this.#state.putTask({ ...task, state: 'ready' });
+      const errors = task.errors + 1;
+      const again = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
+      if (again && errors < ERRORS_MAX) return this.take({ ...task, errors });
+      return lastAttempt(task).resumable === true ? this.#onInterruptedEditsCollected(task, null) : this.#abandon(task, outcome);
+    }
+    if (lastAttempt(task).resumable === true) return this.#onInterruptedEditsCollected(task, outcome.value);
+    if (outcome.value === null)
+      return this.#abandon(task, {
+        status: 'unknown',
+        detail: "the agent's changes were lost because its workspace no longer exists",
+      });
+    const attempt = lastAttempt(task);
+    if (attempt.failure === '') this.#state.failing.recordSuccess(attempt.agent);
+    const { commit, files, filesTotal, patch, flagged, altersChecks = false } = outcome.value;
+    const holds = screeningReasons(this.#state.active, this.#state.tasks, attempt, outcome.value);
+    // Only user-written tasks are held if the agent admits to unfinished work. A goal measures its tasks itself.
+    const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
+    const review = boundedReasons([...holds, ...admissions, ...(outcome.value.review ?? [])]);
+    const unattended = this.#state.competes(task)
+      ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
+      : [];
+    const screened = [...outcome.value.violations, ...asViolations(unattended)];
+    // If the agent failed, its failure explains more than the empty diff does.
+    const found = attempt.failure === '' ? screened : screened.filter((one) => one.rule !== 'empty-change');
+    const violations = [...attempt.violations, ...found].slice(0, VIOLATIONS_MAX);
+    const taken: work.AttemptRecord = {
+      ...attempt,
+      // A change with a secret must not appear in reports or be the start of a retry.
+      change: hasSecret(violations) ? null : commit,
+      review,
+      ...(flagged === undefined ? {} : { flagged }),
+      altersChecks,
+      patch,
+      files: files.slice(0, attemptShare(task.spec, FILES_IN_RECORD)),
+      filesTotal,
+      violations,
+    };
+    // A message sent with a person's edits is meant for the agent, which then continues from those edits.
+    const editFields = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
+    const next = { ...withAttempt(task, taken), ...editFields };
+    if (onlyEmpty(violations) && !this.#state.competes(task) && awaitsReply(this.#state.active, task, outcome.value))
+      return this.#retries.awaitReply(next, taken);
+    if (allowsEmptyChange(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
+      return this.#retries.noChangeFound(next, taken);
+    if (violations.length > 0 || attempt.failure !== '') {
+      const refused = found.length > 0 ? failureText({ violations: found }) : '';
+      const failure = [attempt.failure, refused].filter((part) => part !== '').join('\n\n');
+      // An agent that failed and changed nothing is reported with its own error.
+      if (attempt.failure !== '' && onlyEmpty(violations))
+        return this.#retries.attemptFailed(next, taken, 'agent-failed', [], attempt.failure);
+      return this.#retries.attemptFailed(next, taken, 'refused', violations, failure);
+    }
+    const payload = vetPayload(this.#state.active, task, outcome.value);
+    this.#state.perform({ ...next, state: 'vetting' }, 'vet', 'work.vet', 'idempotent', payload);
+  }
+
+  onVet(task: work.TaskRecord, outcome: Outcome<work.VetResult>): void {
+    const attempt = lastAttempt(task);
+    if (outcome.status === 'refused' && outcome.refusal.reason === 'denied') {
+      const violations: work.Violation[] = [{ rule: 'forbidden', detail: outcome.refusal.detail }];
+      return this.#retries.attemptFailed(task, attempt, 'refused', violations, failureText({ violations }));
+    }
+    if (outcome.status !== 'done') {
+      // The edits are still in the workspace, so they are collected and vetted again, after a resume if the run has stopped.
+      const stopped = outcome.status === 'cancelled';
+      const errors = task.errors + (stopped ? 0 : 1);
+      const interruptions = task.interruptions + (stopped ? 1 : 0);
+      const again = stopped ? interruptions < INTERRUPTIONS_MAX : outcome.status === 'failed' && outcome.retryable;
+      if (!again || errors >= ERRORS_MAX) return this.#abandon(task, outcome);
+      return this.#state.putTask({ ...task, state: 'ready', detail: describeOutcome(outcome), errors, interruptions });
+    }
+    const vet = outcome.value;
+    const vetted: work.AttemptRecord = { ...attempt, vet: trimVetResult(task.spec, vet) };
+    const next = { ...withAttempt(task, vetted), errors: 0 };
+    if (vet.violations.length > 0) {
+      const failure = vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
+      return this.#retries.attemptFailed(next, vetted, 'refused', vet.violations, failure);
+    }
+    if (task.spec.judge.length > 0 && closedFindingCount(vetted) === 0) return this.#retries.noChangeFound(next, vetted);
+    this.#retries.discardWorkspace(next);
+    if (
+      this.#state.active.spec.reviewer !== undefined &&
+      !this.#state.competes(task) &&
+      !isAllowed(this.#state.active, task.spec, 'reviewer')
+    )
+      return this.#state.putTask({
+        ...next,
+        state: 'ready',
+        detail: 'waiting for the reviewer',
+        workspace: null,
+        reviewer: { budget: null },
+      });
+    if (!this.#state.hasRivals(task)) return this.#state.enqueue(next, vetted);
+    const candidate = { ...vetted, outcome: 'candidate' as const, endedAt: this.#state.now };
+    this.#retries.endTurn(withAttempt(next, candidate));
+  }
+
+  /**
+   * Ends an attempt that was interrupted through no fault of the agent. Its edits and session are kept for the next attempt if
+   * possible.
+   */
+  #interrupt(task: work.TaskRecord, cost: number | null, detail: string): void {
+    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    // Rivals must all start from the same base, and a recorded agent always replays from the start, so neither can resume.
+    const resumable = !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, attempt.agent)?.kind !== 'recorded';
+    const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
+    if (resumable) return this.take(next);
+    this.#retries.discardWorkspace(next);
+    this.#state.putTask({ ...next, state: 'ready', workspace: null });
+  }
+
+  /**
+   * Stores the edits collected from an interrupted attempt. If they are lost or contain a secret, the agent's session is dropped
+   * too, because it no longer matches the files.
+   */
+  #onInterruptedEditsCollected(task: work.TaskRecord, taken: work.TakeResult | null): void {
+    const usable = taken !== null && !hasSecret(taken.violations);
+    const edits =
+      usable && taken.filesTotal > 0
+        ? { change: taken.commit, patch: taken.patch, files: taken.files.slice(0, FILES_IN_RECORD), filesTotal: taken.filesTotal }
+        : {};
+    const next = withAttempt(task, { ...lastAttempt(task), ...edits, resumable: usable });
+    this.#retries.discardWorkspace(next);
+    this.#state.putTask({ ...next, state: 'ready', errors: 0, workspace: null, session: usable ? task.session : null });
+  }
+
+  /**
+   * Ends an attempt that produced no result, which does not count as the agent's failure. The task is retried a bounded number of
+   * times. `charged` is the cost if the caller has already charged it.
+   */
+  #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
+    const last = lastAttempt(task);
+    const began = task.state === 'working' && outcome.status !== 'refused';
+    const ended = last.durationMs !== null; // the agent had finished, and a later step failed
+    const { spec } = this.#state.active;
+    const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
+    const cost = charged !== undefined ? charged : began ? this.#metering.charge(task, spending) : ended ? last.cost : 0;
+    if (began && (charged === undefined ? spending : task.metered)?.isEstimate === true)
+      task = withAttempt(task, { ...last, isEstimate: true });
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const session = task.metered?.session ?? null;
+    if (began && stopped && charged === undefined) {
+      // Keep the edits only if a limit stopped the run or the agent has a session to resume. A plain script restarts from a clean
+      // tree, because it may not expect its own partial edits.
+      if (this.#state.limitReached) return this.#interrupt({ ...task, session: session ?? task.session }, cost, describeOutcome(outcome));
+      if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
+        return this.#interrupt({ ...task, session, interruptions: task.interruptions + 1 }, cost, describeOutcome(outcome));
+    }
+    const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
+    this.#retries.discardWorkspace(task);
+    // An attempt whose agent never started is dropped, except that a rival keeps it as the record of its turn.
+    const next =
+      began || ended || this.#state.hasRivals(task)
+        ? withAttempt(task, attempt)
+        : { ...task, attempts: task.attempts.slice(0, -1) };
+    const description = describeOutcome(outcome);
+    const interruptions = task.interruptions + (stopped ? 1 : 0);
+    const errors = task.errors + (stopped ? 0 : 1);
+    if (isPermanentFailure(outcome) || errors >= ERRORS_MAX || interruptions >= INTERRUPTIONS_MAX) {
+      if (this.#state.hasRivals(task))
+        return this.#retries.endTurn({ ...next, errors: 0, interruptions: 0, workspace: null, detail: description });
+      const state = outcome.status === 'refused' && outcome.refusal.reason === 'corrupt' ? 'failed' : 'open';
+      return this.#retries.giveUp({ ...next, errors, interruptions, workspace: null }, state, description);
+    }
+    this.#state.putTask({ ...next, state: 'ready', detail: description, errors, interruptions, workspace: null });
+  }
+}

@@ -1,0 +1,105 @@
+/**
+ * The part of the run's actor that runs the checks on the base commit, and again ("remeasures") on the tip of the run's branch
+ * whenever its results are unknown. Changes are compared with these results.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { tasksForFailingChecks } from '../../tasks/core/found-tasks.ts';
+import { describeOutcome } from '../outcomes.ts';
+import { baselinePayload } from '../payloads.ts';
+import { toTipBaseline } from '../../verdict/core/tip-baseline.ts';
+import { ERRORS_MAX, INTERRUPTIONS_MAX } from './bounds.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+
+export const BASELINE_FENCES_PER_SESSION = 16; // fencing tokens per session: enough for the retries after errors and cancellations
+
+export class Baselines {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+
+  constructor(state: RunState, stopping: Stopping) {
+    this.#state = state;
+    this.#stopping = stopping;
+  }
+
+  start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
+    const payload = baselinePayload(this.#state.active, this.#state.now);
+    // Landings wait for it, so it may start while a halt is draining the run.
+    const options = key === 'baseline' ? {} : ({ reduces: true } as const);
+    this.#state.effects.perform(key, {
+      name: 'work.baseline',
+      kind: 'idempotent',
+      payload,
+      fence,
+      attempt: 1,
+      deadline: null,
+      ...options,
+    });
+  }
+
+  onBaseline(fence: number, outcome: Outcome<work.BaselineResult>): void {
+    const run = this.#state.active;
+    const retryable = outcome.status === 'failed' && outcome.retryable;
+    if (outcome.status === 'done') {
+      const phase = run.phase === 'baseline' ? 'working' : run.phase;
+      const { red: failingOutput, ...baseline } = outcome.value;
+      this.#state.putRun({ ...run, phase, baseline });
+      // In a run without user-written tasks, each failing (`red`) check becomes a repair task.
+      const found = [...this.#state.tasks.values()].some(({ spec }) => spec.given) ? [] : tasksForFailingChecks(baseline, failingOutput ?? []);
+      const addedFields = this.#state.addTasks(found);
+      const red = outcome.value.verdicts.filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
+      this.#state.effects.audit({
+        kind: 'decision',
+        body: {
+          run: run.spec.run,
+          baseline: outcome.value.blob.sha256,
+          red,
+          serial: outcome.value.serial,
+          ...addedFields,
+        },
+      });
+    } else if (run.phase === 'draining') {
+      this.#stopping.settle('stopped');
+    } else if (fence % BASELINE_FENCES_PER_SESSION < (outcome.status === 'cancelled' ? INTERRUPTIONS_MAX : retryable ? ERRORS_MAX : 0)) {
+      this.start(fence + 1);
+    } else {
+      this.#state.putRun({ ...run, reason: 'baseline-failed', detail: describeOutcome(outcome) });
+      this.#stopping.settle('finished');
+    }
+  }
+
+  /** Schedules the checks for the tip. No change is checked or landed until they have run. */
+  remeasure(tipTree: string | undefined): void {
+    const run = this.#state.active;
+    const due = { state: 'due', fence: run.remeasure?.fence ?? 0 } as const;
+    const remeasure = run.remeasure?.state === 'running' ? run.remeasure : due;
+    this.#state.putRun({ ...run, ...(tipTree === undefined ? {} : { tipTree }), remeasure });
+  }
+
+  startIfDue(): void {
+    const run = this.#state.active;
+    if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
+      const fence = run.remeasure.fence + 1;
+      this.#state.putRun({ ...run, remeasure: { state: 'running', fence, tip: run.tip } });
+      this.start(fence, 'remeasure');
+    }
+  }
+
+  onRemeasured(outcome: Outcome<work.BaselineResult>): void {
+    const run = this.#state.active;
+    const { fence, tip } = run.remeasure!;
+    // The tip moved in the meantime, because a landing that a crash had interrupted completed. Measure it again.
+    if (tip !== run.tip) return this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+    if (outcome.status === 'done') {
+      this.#state.putRun({ ...run, tipBaseline: toTipBaseline(outcome.value), remeasure: { state: 'done', fence } });
+      return this.#state.effects.audit({
+        kind: 'decision',
+        body: { run: run.spec.run, tip: run.tip, baseline: outcome.value.blob.sha256 },
+      });
+    }
+    this.#state.putRun({ ...run, remeasure: { state: 'due', fence } });
+    if (outcome.status !== 'cancelled')
+      this.#stopping.stop('landing-refused', `the checks could not run on ${run.tip}: ${describeOutcome(outcome)}`, false);
+  }
+}

@@ -1,0 +1,422 @@
+/**
+ * The part of the run's actor that drives the landing queue. Each change is "composed": applied on top of the commit before it in
+ * the queue. A check of one commit therefore covers every change up to it, and if it passes, they land together in one update of
+ * the branch. If it fails, prefixes are checked until the first bad change is directly on the tip of the branch. Only the head of
+ * the queue is ever rejected, and only by its own check. The changes behind it are then composed again.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { nextCheck, rejectionRiskEstimator } from '../../delivery/core/batches.ts';
+import { completionEvidence } from '../../verdict/core/completion.ts';
+import { failureText } from '../../verdict/core/failure-text.ts';
+import {
+  acceptedReviewReasons,
+  altersChecks,
+  batchCommits,
+  checkPayload,
+  isBlockedByCheck,
+  isStale,
+  lastLandable,
+  toBatchEntry,
+  pendingReviewReasons,
+  waitsForInstall,
+} from '../../delivery/core/landing-queue.ts';
+import { mergeReviewReasons } from '../../delivery/core/merges.ts';
+import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
+import { composePayload } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { queuedAttempt, newLandingEntry, withAttempt } from '../records.ts';
+import { asViolations, reasonsAsJson, boundedReasons, mayInstallOnline } from '../../verdict/core/review.ts';
+import { withChanges } from '../results.ts';
+import { mustWaitToRegenerate, regeneratePayload, UNDONE_BY_REGENERATION, withRegeneration } from '../../delivery/core/regeneration.ts';
+import { followUp } from '../../agents/core/rivals.ts';
+import { advanceBaseline, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
+import { ERRORS_MAX, CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX } from './bounds.ts';
+import { activityKey, type RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Baselines } from './baselines.ts';
+import type { Retries } from './retries.ts';
+import type { Reviews } from './reviews.ts';
+
+const MOVED_MAX = 5; // how often the run's branch may be moved outside Skein before the run stops
+const FLAKY_MAX = 20;
+const ALREADY_THERE: work.Violation = { rule: 'empty-change', detail: 'the change is already on the branch' };
+
+export class Landing {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #baselines: Baselines;
+  readonly #retries: Retries;
+  readonly #reviews: Reviews;
+
+  constructor(state: RunState, stopping: Stopping, baselines: Baselines, retries: Retries, reviews: Reviews) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#baselines = baselines;
+    this.#retries = retries;
+    this.#reviews = reviews;
+  }
+
+  /** Lands, holds or rejects what has been checked, then starts what can be composed and checked. */
+  advance(): void {
+    this.#dropStaleVerdicts();
+    this.#decideHead();
+    this.#composeAndCheck();
+  }
+
+  /** Removes a change that is not landing yet from the queue. The changes behind it are composed again without it. */
+  withdraw(id: string): void {
+    this.#recompose(this.#state.queue.indexOf(id));
+    this.#state.dequeue(id);
+  }
+
+  onCompose(task: work.TaskRecord, outcome: Outcome<work.ComposeResult>): void {
+    const entry = task.landing!;
+    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+    const { value } = outcome;
+    if (value.ok) {
+      const { ok: _ok, ...composed } = value;
+      return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed', ...composed } });
+    }
+    const violations = value.undone === true ? [UNDONE_BY_REGENERATION] : [];
+    this.#state.putTask({
+      ...task,
+      errors: 0,
+      landing: { ...entry, stage: 'conflicted', conflicts: value.conflicts, violations },
+    });
+  }
+
+  onCheck(task: work.TaskRecord, outcome: Outcome<work.CheckResult>): void {
+    const entry = task.landing!;
+    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+    if (isStale(this.#state.active, entry))
+      return this.#state.putTask({ ...task, errors: 0, landing: { ...entry, stage: 'composed' } });
+    const { violations, failure, verdicts, blob: _blob, review = [], ...rest } = withRegeneration(outcome.value, entry);
+    const reasons = task.merge === undefined ? review : mergeReviewReasons(this.#state.tasks.values(), review, altersChecks(task));
+    const found = { ...rest, review: boundedReasons(reasons) };
+    this.#state.putTask({
+      ...task,
+      errors: 0,
+      verdicts,
+      checkedAs: entry.commit,
+      flaky: [...new Set([...(task.flaky ?? []), ...(rest.flaky ?? [])])].slice(0, FLAKY_MAX),
+      landing: {
+        ...entry,
+        found,
+        stage: 'checked',
+        violations: violations.slice(0, VIOLATIONS_MAX),
+        failure: clip(failure, FAILURE_MAX),
+      },
+    });
+  }
+
+  onLand(task: work.TaskRecord, outcome: Outcome<work.LandResult>): void {
+    if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
+    const run = this.#state.active;
+    // An earlier landing that a crash interrupted may have moved the branch, so all or part of the batch can already be on it.
+    const batch = this.#batchEndingAt(task);
+    const { value } = outcome;
+    const landed = value.ok ? batch : batch.slice(0, value.landed);
+    if (value.ok || landed.length > 0) {
+      this.#recordBatchLanded(withChanges(landed, value.changes), value.commits ?? landed.map(({ landing }) => landing!.commit));
+      // Only a prefix of the batch had landed; the rest stays queued on top of it.
+      if (landed.length < batch.length) this.#requeueBatch(task, 0);
+      return;
+    }
+    // The branch was changed outside Skein. `found` is the commit that it now points to, or null if it was deleted.
+    const { found, removed = [] } = value;
+    if (found !== null && removed.length > 0) {
+      const name = run.spec.branch.replace('refs/heads/', '');
+      const ids = `${removed.slice(0, 5).join(', ')}${removed.length > 5 ? ` and ${removed.length - 5} more` : ''}`;
+      this.#requeueBatch(task, 0);
+      return this.#stopping.stop(
+        'landing-refused',
+        `the branch ${name} was moved and no longer contains ${ids}; git branch -f ${name} ${run.tip} restores it`,
+        false,
+      );
+    }
+    const moved = run.moved + 1;
+    if (found === null || moved > MOVED_MAX) {
+      const detail =
+        found === null
+          ? `the branch ${run.spec.branch} was deleted outside Skein; git branch ${run.spec.branch.replace('refs/heads/', '')} ${run.tip} restores it`
+          : `the branch ${run.spec.branch} was moved outside Skein ${moved} times`;
+      this.#requeueBatch(task, 0);
+      return this.#stopping.stop('landing-refused', detail, false);
+    }
+    this.#state.putRun({ ...run, tip: found, moved });
+    if (value.tree !== undefined) this.#baselines.remeasure(value.tree);
+    this.#recompose(0);
+  }
+
+  /**
+   * Resets changes that were compared with an outdated baseline, so that they are compared again. Verdicts are cached by tree, so
+   * no check runs twice. A failure is kept until its change reaches the head of the queue, because it only guides the search for
+   * the bad change until then.
+   */
+  #dropStaleVerdicts(): void {
+    const run = this.#state.active;
+    for (const [position, task] of this.#state.queued().entries())
+      if (task.landing!.stage === 'checked' && isStale(run, task.landing!) && (position === 0 || !isBlockedByCheck(run, task)))
+        this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
+  }
+
+  /** Lands the passing prefix of the queue, or removes a head that conflicts, failed or needs review, and repeats. */
+  #decideHead(): void {
+    const id = this.#state.queue[0];
+    if (id === undefined) return;
+    const task = this.#state.tasks.get(id)!;
+    const entry = task.landing!;
+    const run = this.#state.active;
+    if (entry.onto !== run.tip) return;
+    if (entry.stage === 'conflicted') {
+      this.#state.dequeue(id);
+      this.#recompose(0);
+      if (entry.conflicts.length === 0) {
+        const violations = entry.violations.length > 0 ? entry.violations : [ALREADY_THERE];
+        const tried = queuedAttempt(task, entry);
+        if (this.#state.hasRivals(task)) this.#retries.noChangeFound(task, tried);
+        else this.#retries.attemptFailed(task, tried, 'refused', violations, failureText({ violations }));
+        return this.#decideHead();
+      }
+      const attempt = { ...queuedAttempt(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
+      const conflicts = task.conflicts + 1;
+      const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
+      const mergeAgain = task.merge === undefined ? {} : { merge: { id: task.merge.id, commit: task.merge.commit } };
+      const next = { ...withAttempt(task, attempt), conflicts, landing: null, ...mergeAgain };
+      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, detail });
+      else if (conflicts >= CONFLICTS_MAX || attempt.editedBy !== undefined) this.#retries.giveUp(next, 'open', detail);
+      else this.#state.putTask({ ...next, state: 'ready', detail });
+      return this.#decideHead();
+    }
+    const landable = lastLandable(run, this.#state.queued());
+    if (landable !== null) {
+      if (run.phase !== 'draining' || run.reason !== 'landing-refused') this.#land(landable);
+      return;
+    }
+    if (entry.stage === 'checked') {
+      this.#state.dequeue(id);
+      this.#recompose(0);
+      const pending = pendingReviewReasons(run, task);
+      const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
+      const judged = { ...queuedAttempt(task, entry), verdicts: task.verdicts };
+      if (violations.length === 0) this.#reviews.holdForReview(withAttempt(task, judged), pending);
+      else
+        this.#retries.attemptFailed(
+          task,
+          judged,
+          'refused',
+          violations,
+          entry.failure === '' ? failureText({ violations }) : entry.failure,
+        );
+      return this.#decideHead();
+    }
+    // Changes behind a failed commit will be composed again, so their check slots are better used to find the bad change.
+    const firstFailing = this.#state.queued().findIndex((one) => isBlockedByCheck(run, one));
+    if (firstFailing >= 0) this.#cancelChecks(firstFailing + 1, this.#state.queue.length);
+  }
+
+  #composeAndCheck(): void {
+    const { cancelling, tip } = this.#state.active;
+    if (cancelling) return;
+    let onto = tip;
+    for (const id of this.#state.queue) {
+      const task = this.#state.tasks.get(id)!;
+      const entry = task.landing!;
+      if (entry.stage === 'waiting' && !mustWaitToRegenerate(this.#state.active, this.#state.queued(), task))
+        this.#compose(task, onto);
+      if (entry.commit === '') break; // later changes cannot be composed until this commit exists
+      onto = entry.commit;
+    }
+    this.#startChecks();
+  }
+
+  #compose(task: work.TaskRecord, onto: string): void {
+    const run = this.#state.active;
+    const payload = {
+      ...composePayload(run, task, onto, this.#state.now),
+      ...regeneratePayload(run, this.#state.tasks, this.#state.queued(), task),
+    };
+    const composing = { ...task, landing: { ...task.landing!, stage: 'composing' as const, onto } };
+    this.#state.perform(composing, 'compose', 'work.compose', 'idempotent', payload);
+  }
+
+  #startChecks(): void {
+    const run = this.#state.active;
+    let slots = run.spec.limits.checksMax - this.#state.runningChecks();
+    for (const probe of this.#state.probes.values()) if (probe.state === 'running') slots -= 1;
+    if (slots <= 0 || this.#state.queue.length === 0) return;
+    const risk = rejectionRiskEstimator(this.#state.tasks.values());
+    for (; slots > 0; slots--) {
+      // Changes that are landing need no check; the next batch builds on them.
+      const queue = this.#state.queued();
+      const batch = queue.filter(({ landing }) => landing!.stage !== 'landing');
+      const at = nextCheck(batch.map((task) => toBatchEntry(run, task, risk)));
+      if (at === null) return;
+      const task = batch[at]!;
+      const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
+      const { found: _earlier, ...entry } = task.landing!;
+      const early = payload.installOnline !== true && waitsForInstall(queue, task);
+      const landing = { ...entry, stage: 'checking' as const, against: currentTipBaseline(run).blob.sha256, early };
+      this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
+    }
+  }
+
+  /** Cancels the checks at these queue positions, whose results are no longer needed. */
+  #cancelChecks(from: number, to: number): void {
+    for (const id of this.#state.queue.slice(from, to)) {
+      const task = this.#state.tasks.get(id)!;
+      if (task.landing!.stage !== 'checking') continue;
+      this.#state.effects.cancel(activityKey(task, 'check'));
+      // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
+      this.#state.putTask({ ...task, step: task.step + 1, landing: { ...task.landing!, stage: 'composed' } });
+    }
+  }
+
+  /** Composes the queue again from this position, because the commit before it has changed. */
+  #recompose(from: number): void {
+    for (const id of this.#state.queue.slice(from)) {
+      const task = this.#state.tasks.get(id)!;
+      const entry = task.landing!;
+      if (entry.stage === 'composing') this.#state.effects.cancel(activityKey(task, 'compose'));
+      if (entry.stage === 'checking') this.#state.effects.cancel(activityKey(task, 'check'));
+      // Incrementing `step` makes the actor ignore the outcome of the cancelled activity.
+      this.#state.putTask({
+        ...task,
+        step: task.step + 1,
+        state: 'queued',
+        landing: newLandingEntry(entry.position, entry.fence, entry.change, entry.base),
+      });
+    }
+  }
+
+  #land(last: work.TaskRecord): void {
+    const { spec, tip } = this.#state.active;
+    const entry = last.landing!;
+    const chain = batchCommits(this.#state.active, this.#batchEndingAt(last));
+    const batch = this.#batchEndingAt(last).map(({ spec: { id } }) => id);
+    this.#cancelChecks(0, batch.length);
+    for (const id of batch) {
+      const task = this.#state.tasks.get(id)!;
+      this.#state.putTask({ ...task, state: 'landing', landing: { ...task.landing!, stage: 'landing' } });
+    }
+    const { repository, branch, run } = spec;
+    const task = this.#state.tasks.get(last.spec.id)!;
+    const payload = {
+      run,
+      repository,
+      task: last.spec.id,
+      fence: entry.fence,
+      branch,
+      expected: tip,
+      commit: entry.commit,
+      chain,
+    };
+    this.#state.perform(task, 'land', 'work.land', 'idempotent', payload);
+  }
+
+  /** Returns the tasks that land when the branch moves to this task's commit: the queue up to and including it. */
+  #batchEndingAt(task: work.TaskRecord): work.TaskRecord[] {
+    return this.#state.queue.slice(0, this.#state.queue.indexOf(task.spec.id) + 1).map((id) => this.#state.tasks.get(id)!);
+  }
+
+  /**
+   * Records a landed batch. `commits` are the commits now on the branch, which are copies of the checked ones with final
+   * messages.
+   */
+  #recordBatchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
+    const last = batch.at(-1)!;
+    const { commit: draft, tree, found } = last.landing!;
+    const tip = commits[batch.length - 1]!;
+    for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
+    const run = this.#state.active;
+    const merged = last.merge?.prepared?.baseline;
+    const tipBaseline = found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
+    this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
+    if (found === undefined) this.#baselines.remeasure(tree); // the results were lost, or an earlier release ran the check
+    const behind = this.#state.queued()[0];
+    if (behind?.landing!.onto === draft) this.#state.putTask({ ...behind, landing: { ...behind.landing, onto: tip } });
+  }
+
+  #recordLanded(task: work.TaskRecord, commit: string, { verdicts, checkedAs }: Pick<work.TaskRecord, 'verdicts' | 'checkedAs'>): void {
+    const entry = task.landing!;
+    const run = this.#state.active;
+    this.#state.dequeue(task.spec.id);
+    const attempt = { ...queuedAttempt(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
+    const checkedItself = commit === checkedAs;
+    const accepted = checkedItself ? acceptedReviewReasons(task) : [];
+    const completion = completionEvidence(attempt, checkedItself ? entry.found : undefined);
+    const installOnline = altersChecks(task) && mayInstallOnline(run, task.spec, attempt);
+    const { files = [], filesTotal = 0 } = entry.regeneration ?? {};
+    const follow = followUp(task, attempt, (id) => this.#state.tasks.has(id));
+    const attempts = withAttempt(task, attempt).attempts.map((each) =>
+      each.outcome === 'candidate' ? { ...each, outcome: 'outscored' as const } : each,
+    );
+    const landedFields = {
+      state: 'landed' as const,
+      detail: '',
+      landing: null,
+      round: null,
+      commit,
+      accepted,
+      ...completion,
+      installOnline,
+      ...(filesTotal === 0 ? {} : { regenerated: { files, filesTotal } }),
+    };
+    this.#state.putTask({ ...task, attempts, verdicts, checkedAs: checkedAs ?? null, ...landedFields });
+    const addedFields = follow === null ? {} : this.#state.addTasks([follow]);
+    this.#state.putRun({ ...run, tip: commit, landed: run.landed + 1 });
+    const { agent, fence } = attempt;
+    const body = {
+      run: run.spec.run,
+      task: task.spec.id,
+      fence,
+      agent,
+      landed: commit,
+      ...completion,
+      accepted: reasonsAsJson(accepted),
+      approvedBy: attempt.approval?.by ?? null,
+      tree: entry.tree,
+      checkedAs: checkedAs ?? null,
+      ...addedFields,
+    };
+    this.#state.effects.audit({ kind: 'effect', body });
+  }
+
+  /** Returns a batch that did not land to the queue, with its last commit still marked as checked. */
+  #requeueBatch(last: work.TaskRecord, errors: number): void {
+    for (const one of this.#batchEndingAt(last)) {
+      const stage = one.spec.id === last.spec.id ? 'checked' : 'composed';
+      this.#state.putTask({
+        ...one,
+        errors: stage === 'checked' ? errors : 0,
+        state: 'queued',
+        landing: { ...one.landing!, stage },
+      });
+    }
+  }
+
+  /** Handles a compose, check or land activity that did not complete. The step is retried unless the error persists. */
+  #stepFailed(task: work.TaskRecord, outcome: Outcome): void {
+    const entry = task.landing!;
+    const reverted: work.LandingEntry = { ...entry, stage: entry.stage === 'composing' ? 'waiting' : 'composed' };
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const errors = task.errors + (stopped ? 0 : 1);
+    if (entry.stage === 'landing' && !stopped && (errors >= ERRORS_MAX || isPermanentFailure(outcome))) {
+      // The change passed its checks, so the fault is in the repository or a policy. Stop the run and keep the change queued.
+      this.#requeueBatch(task, 0);
+      return this.#stopping.stop('landing-refused', describeOutcome(outcome), false);
+    }
+    if (entry.stage === 'landing') return this.#requeueBatch(task, errors);
+    if (errors >= ERRORS_MAX || isPermanentFailure(outcome)) {
+      const at = this.#state.queue.indexOf(task.spec.id);
+      this.#state.dequeue(task.spec.id);
+      const attempt = { ...queuedAttempt(task, entry), outcome: 'interrupted' as const, endedAt: this.#state.now };
+      const next = withAttempt(task, attempt);
+      if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, errors: 0, landing: null, detail: describeOutcome(outcome) });
+      else this.#retries.giveUp({ ...next, errors }, 'open', describeOutcome(outcome));
+      return this.#recompose(at);
+    }
+    this.#state.putTask({ ...task, errors, state: 'queued', landing: reverted });
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * The part of the run's actor that runs probes: a goal's programs that inspect the repository and report new tasks. Only one runs
+ * at a time, and it takes a check slot because it competes for the same cores. The landing queue has priority, so a landing never
+ * waits for a probe that has not started.
+ */
+import { assert } from '../../../../core/kernel/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { admitFoundTasks, unassignedAgents, trimProbeResult } from '../../tasks/core/found-tasks.ts';
+import { isPermanentFailure, describeOutcome } from '../outcomes.ts';
+import { probePayload } from '../payloads.ts';
+import { getId, isOver } from '../records.ts';
+import { regularAgents } from '../../plan/core/routing/eligibility.ts';
+import type { RunState } from './run-state.ts';
+
+const PROBE_TRIES_MAX = 3; // per session (a `skein run` or `skein resume`); the record counts sessions in `sittings`
+
+export class Probes {
+  readonly #state: RunState;
+
+  constructor(state: RunState) {
+    this.#state = state;
+  }
+
+  /** Starts the next waiting probe. `first` probes run alongside the tasks, and `last` probes only once all tasks have ended. */
+  startNext(): void {
+    const { spec, phase, deadline } = this.#state.active;
+    const probes = [...this.#state.probes.values()];
+    const remainingMs = deadline - this.#state.now;
+    if (phase !== 'working' || remainingMs <= 0 || probes.some(({ state }) => state === 'running')) return;
+    if (this.#state.runningChecks() >= spec.limits.checksMax) return;
+    const waiting = (when: work.ProbeSpec['when']): work.ProbeRecord[] =>
+      probes.filter((probe) => probe.state === 'waiting' && probe.spec.when === when);
+    const first = waiting('first')[0];
+    const last = waiting('last');
+    const idle = [...this.#state.tasks.values()].every((task) => isOver(task.state));
+    const probe = first ?? (idle ? last[0] : undefined);
+    if (probe === undefined) return;
+    const fence = probe.fence + 1;
+    // The final probes share the remaining time equally.
+    const budget = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
+    const payload = probePayload(this.#state.active, probe.spec, fence, budget);
+    this.#state.putProbe({ ...probe, state: 'running', fence, startedAt: this.#state.now, endedAt: null, detail: '' });
+    const key = `probe/${probe.spec.name}`;
+    this.#state.effects.perform(key, { name: 'work.probe', kind: 'idempotent', payload, fence, attempt: 1, deadline: null });
+  }
+
+  onProbe(name: string, fence: number, outcome: Outcome<work.ProbeResult>): void {
+    const probe = this.#state.probes.get(name);
+    assert(probe, `an outcome came for the unknown probe ${name}`);
+    if (fence !== probe.fence || probe.state !== 'running')
+      return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    const run = this.#state.active;
+    const ended = { ...probe, endedAt: this.#state.now };
+    if (outcome.status !== 'done') {
+      const state = !isPermanentFailure(outcome) && fence < PROBE_TRIES_MAX * run.sittings ? 'waiting' : 'failed';
+      return this.#state.putProbe({ ...ended, state: run.phase === 'working' ? state : 'waiting', detail: describeOutcome(outcome) });
+    }
+    const { value } = outcome;
+    const given = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
+    const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), given);
+    const { tasks, refused } = admitFoundTasks(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), extraRivals);
+    const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });
+    this.#state.putProbe({ ...ended, state: 'done', detail: '', result, tasks: tasks.map(getId) });
+    const found = { findings: result.findings.length + result.more, ...this.#state.addTasks(tasks) };
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, probe: name, fence, ...found } });
+  }
+}

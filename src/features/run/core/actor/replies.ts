@@ -1,0 +1,114 @@
+/**
+ * The part of the run's actor that handles a person's reply to a task, in any state. A running step finishes first. The task's
+ * agent then continues from its change and its session, so nothing lands before the agent has seen the reply. A reply to a landed
+ * task creates a follow-up task, as does each request to merge newer commits.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
+import { hasMerge, mergeSpec } from '../../delivery/core/merges.ts';
+import { hasSecret, isActive, isBusy, hasEditsInWorkspace, withAttempt } from '../records.ts';
+import type { Landing } from './landing.ts';
+import type { RunState } from './run-state.ts';
+
+const ID_CHARS_MAX = 190;
+
+export class Replies {
+  readonly #state: RunState;
+  readonly #landing: Landing;
+
+  constructor(state: RunState, landing: Landing) {
+    this.#state = state;
+    this.#landing = landing;
+  }
+
+  receive(reply: work.Reply): void {
+    const { run, now } = this.#state;
+    const tasks = [...this.#state.tasks.values()];
+    const task = currentTask(tasks, reply.task);
+    if (run === null || !isActive(run) || task === undefined) return;
+    if (
+      tasks.some((one) => (reply.merge ? hasMerge : hasReply)(one, reply.id)) ||
+      replyRejectionReason(run, tasks.length, task, reply) !== null
+    )
+      return;
+    const { id, by, text, edit, merge } = reply;
+    if (merge !== undefined) return this.#receiveMerge(task, { id, commit: merge.commit }, by, merge.replaces);
+    const edited = edit === undefined ? {} : { edit: { change: edit.change, base: edit.base, by } };
+    this.#state.putTask({ ...withMessage(task, { from: 'person', by, text, at: now, id }), ...edited, hasNewReply: true });
+    const body = { run: run.spec.run, task: task.spec.id, by, reply: text, edit: edit?.change ?? null };
+    this.#state.effects.audit({ kind: 'decision', body });
+  }
+
+  /** Continues every task that has a new reply and no running step. The actor calls this after every input. */
+  advance(): void {
+    for (const task of this.#state.tasks.values()) {
+      if (task.cancelledBy !== undefined) continue;
+      if (task.hasNewReply !== true) {
+        if (task.state === 'landed' && task.merges?.[0] !== undefined) this.#followUp(task, task.merges[0]);
+      } else if (task.state === 'landed') this.#followUp(task);
+      else if (!isBusy(task) && !hasEditsInWorkspace(task) && task.state !== 'landing') this.#reopen(task.spec.id);
+    }
+  }
+
+  /**
+   * Queues a merge as a follow-up, or makes it this task's own merge if it replaces a failed merge or a task that has not
+   * started.
+   */
+  #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
+    const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
+    const replacesTask = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
+    const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
+    this.#state.putTask({ ...task, ...next });
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, by, merge: request.commit };
+    this.#state.effects.audit({ kind: 'decision', body });
+  }
+
+  #reopen(id: string): void {
+    if (this.#state.tasks.get(id)!.landing !== null) this.#landing.withdraw(id);
+    const task = this.#state.tasks.get(id)!;
+    const last = task.attempts.at(-1);
+    const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};
+    // An attempt whose edits were lost cannot be resumed, because its session describes files that no longer exist.
+    const resumable =
+      last !== undefined && !hasSecret(last.violations) && (last.outcome !== 'interrupted' || last.change !== null);
+    const endedAt = last?.endedAt ?? this.#state.now;
+    this.#state.putTask({
+      ...(last === undefined
+        ? task
+        : withAttempt(task, { ...last, ...superseded, endedAt, resumable: last.resumable === true || resumable })),
+      state: 'waiting',
+      detail: '',
+      hasNewReply: false,
+      landing: null,
+      needsReview: [],
+      reviewer: null,
+      failures: 0,
+      conflicts: 0,
+      interruptions: 0,
+      errors: 0,
+    });
+    // Unblock all tasks. The scheduler blocks them again if another dependency is still missing.
+    for (const other of this.#state.tasks.values())
+      if (other.state === 'blocked') this.#state.putTask({ ...other, state: 'waiting', detail: '' });
+  }
+
+  #followUp({ merges = [], ...task }: work.TaskRecord, merge?: work.MergeRequest): void {
+    const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
+    const usedIds = new Set([...this.#state.tasks.keys()].map((one) => one.toLowerCase()));
+    const followUpId = (number: number): string => `${follows.slice(0, ID_CHARS_MAX)}.${number}`;
+    let number = 2;
+    while (usedIds.has(followUpId(number).toLowerCase())) number += 1;
+    const [id, agent] = [followUpId(number), task.attempts.at(-1)!.agent];
+    const first = this.#state.tasks.get(follows)!.spec;
+    const baseSpec = merge === undefined ? first : mergeSpec(first);
+    const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null }]);
+    this.#state.putTask({ ...task, hasNewReply: false, edit: null });
+    if (added.tasks.length === 0) return;
+    // The follow-up continues the attempt numbers (`fence`), because it uses the same workspace directory.
+    const inherited = { follows, messages, edit, session, fence, ...(addedBy === undefined ? {} : { addedBy }) };
+    const later = merges.filter((request) => request !== merge);
+    const merging = { ...(merge === undefined ? {} : { merge }), ...(later.length === 0 ? {} : { merges: later }) };
+    this.#state.putTask({ ...this.#state.tasks.get(id)!, ...inherited, ...merging });
+    this.#state.effects.audit({ kind: 'decision', body: { run: this.#state.active.spec.run, follows, ...added } });
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * The part of the run's actor that decides what follows an attempt that did not land: a retry, escalation to the senior agent,
+ * the next rival or candidate, or giving up on the task. A task that is given up gets the state `open`.
+ *
+ * Rivals are agents that take turns on one task from the same base commit. Their best change (candidate) is queued, and the next
+ * best follows if it is rejected.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { withMessage } from '../../agents/core/conversation.ts';
+import { followsField } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { lastAttempt, withAttempt } from '../records.ts';
+import { bestCandidate, maxRivalFailures, rivalsToRetry, currentRound, attemptShare } from '../../agents/core/rivals.ts';
+import { seniorFor } from '../../plan/core/routing/eligibility.ts';
+import { describeTaskState } from '../../tasks/core/task-edits.ts';
+import { CONFLICTS_MAX, VIOLATIONS_MAX, FAILURE_MAX, DETAIL_MAX } from './bounds.ts';
+import type { RunState } from './run-state.ts';
+
+const NOTHING_FOUND = 'no agent found a change that fixes anything';
+
+export class Retries {
+  readonly #state: RunState;
+
+  constructor(state: RunState) {
+    this.#state = state;
+  }
+
+  attemptFailed(
+    task: work.TaskRecord,
+    before: work.AttemptRecord,
+    outcome: work.AttemptRecord['outcome'],
+    violations: readonly work.Violation[],
+    failure: string,
+  ): void {
+    const attempt: work.AttemptRecord = {
+      ...before,
+      outcome,
+      violations: violations.slice(0, attemptShare(task.spec, VIOLATIONS_MAX)),
+      failure: clip(failure, attemptShare(task.spec, FAILURE_MAX)),
+      endedAt: this.#state.now,
+    };
+    const tried = withAttempt(task, attempt);
+    const hasRivals = this.#state.hasRivals(task);
+    // Only a failure of the agent's program counts towards pausing it; a rejected change does not.
+    if (outcome === 'agent-failed') this.#state.failing.recordFailure(attempt.agent, failure, this.#state.now);
+    const { agents, limits, run } = this.#state.active.spec;
+    const failures = hasRivals ? maxRivalFailures(agents, tried) : task.failures + (attempt.automatic === true ? 0 : 1);
+    const next = { ...tried, failures, landing: null, workspace: null };
+    const rules = [...new Set(violations.map((violation) => violation.rule))];
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run, task: task.spec.id, fence: attempt.fence, agent: attempt.agent, refused: rules, failures },
+    });
+    if (task.workspace !== null) this.discardWorkspace(task);
+    const detail =
+      violations[0] === undefined
+        ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
+        : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
+    if (hasRivals) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
+    // A person's rejected edits go to an agent only on request, because that costs money.
+    if (task.escalated === true || attempt.editedBy !== undefined) return this.giveUp(next, 'open', detail);
+    if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
+    if (seniorFor(this.#state.active.spec, task.spec) === undefined) return this.giveUp(next, 'open', detail);
+    this.#state.putTask({ ...next, state: 'ready', detail, escalated: true });
+  }
+
+  /** Pauses the task until a person answers the agent's question. This is not a failure, and the edits and session are kept. */
+  awaitReply(task: work.TaskRecord, before: work.AttemptRecord): void {
+    const { now } = this.#state;
+    const { agent, fence, said = '', filesTotal, change } = before;
+    const attempt = {
+      ...before,
+      outcome: 'asked' as const,
+      violations: [],
+      endedAt: now,
+      change: filesTotal === 0 ? null : change,
+    };
+    const next = withMessage(withAttempt(task, attempt), { from: 'agent', by: agent, text: said, at: now, fence });
+    this.discardWorkspace(task);
+    const detail = clip(said.replaceAll(/\s+/g, ' ').trim(), DETAIL_MAX);
+    this.#state.putTask({ ...next, state: 'needs-input', detail, errors: 0, workspace: null });
+    const body = { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, question: said };
+    this.#state.effects.audit({ kind: 'decision', body });
+  }
+
+  /** The agent has no change to propose. That is not a failure, and a retry would not help. */
+  noChangeFound(task: work.TaskRecord, before: work.AttemptRecord): void {
+    const next = withAttempt(task, { ...before, outcome: 'nothing', violations: [], endedAt: this.#state.now });
+    if (task.workspace !== null) this.discardWorkspace(task);
+    const ended = { ...next, errors: 0, landing: null, workspace: null };
+    if (this.#state.hasRivals(task)) return task.landing === null ? this.endTurn(ended) : this.chooseNext(ended);
+    this.giveUp(ended, 'open', NOTHING_FOUND);
+  }
+
+  /** Ends the current rival's turn, whatever its outcome, and moves on to the next rival or to the best candidate. */
+  endTurn(task: work.TaskRecord): void {
+    const round = currentRound(this.#state.active.spec.agents, task);
+    const next = { ...task, workspace: null, round: { ...round, left: round.left.slice(1) } };
+    if (next.round.left.length > 0) return this.#state.putTask({ ...next, state: 'ready' });
+    this.chooseNext(next);
+  }
+
+  /** Queues the best candidate that has not been rejected. If there is none, starts another round for the rivals that may retry. */
+  chooseNext(task: work.TaskRecord): void {
+    const { agents, limits } = this.#state.active.spec;
+    const best = bestCandidate(task);
+    if (best !== null) return this.#state.enqueue(task, best);
+    const left = rivalsToRetry(agents, task, limits.attemptsMax, CONFLICTS_MAX);
+    const { since } = currentRound(agents, task);
+    if (left.length > 0)
+      return this.#state.putTask({ ...task, state: 'ready', landing: null, round: { base: null, left, since } });
+    const found = task.attempts.some(({ outcome, fence }) => fence > since && outcome !== 'nothing');
+    this.giveUp(task, 'open', found && task.detail !== '' ? task.detail : NOTHING_FOUND);
+  }
+
+  /** Stops retrying the task in this session, and blocks the tasks that depend on it. */
+  giveUp(task: work.TaskRecord, state: 'open' | 'failed', detail: string): void {
+    const { escalated: _escalated, ...rest } = task; // a resumed run starts with the regular agents again
+    this.#state.putTask({ ...rest, state, detail, landing: null });
+    const unavailable = new Set([task.spec.id]);
+    for (const other of this.#state.tasks.values()) {
+      if (other.state !== 'waiting' || !other.spec.needs.some((id) => unavailable.has(id))) continue;
+      unavailable.add(other.spec.id);
+      this.#state.putTask({
+        ...other,
+        state: 'blocked',
+        detail: `needs ${task.spec.id}, which is ${describeTaskState({ ...task, state })}`,
+      });
+    }
+  }
+
+  discardWorkspace(task: work.TaskRecord): void {
+    const { fence } = lastAttempt(task);
+    const payload: work.DiscardPayload = { run: this.#state.active.spec.run, task: task.spec.id, fence, ...followsField(task) };
+    this.#state.effects.perform(`discard/${task.spec.id}/${fence}`, {
+      name: 'work.discard',
+      kind: 'idempotent',
+      payload,
+      fence,
+      attempt: 1,
+      deadline: null,
+      reduces: true,
+    });
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * The part of the run's actor that handles review. It runs the optional reviewer agent, holds changes that need a person's
+ * review, and applies that person's approval or rejection.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { Outcome } from '../../../../core/ports/index.ts';
+import { formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { agentScopes } from '../../agents/core/halted-agents.ts';
+import { interruptedSpending, agentSpending, describeOutcome } from '../outcomes.ts';
+import { reviewerPayload } from '../payloads.ts';
+import { clip } from '../record-size.ts';
+import { queuedAttempt, isActive, isReviewing, lastAttempt, withAttempt } from '../records.ts';
+import { extendApproval, reasonsAsJson, boundedReasons } from '../../verdict/core/review.ts';
+import { INTERRUPTIONS_MAX, DETAIL_MAX } from './bounds.ts';
+import { activityKey, type RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Metering } from './metering.ts';
+
+export class Reviews {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #metering: Metering;
+
+  constructor(state: RunState, stopping: Stopping, metering: Metering) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#metering = metering;
+  }
+
+  startReviewer(task: work.TaskRecord, budget: number | null): void {
+    const { reviewer } = this.#state.active.spec;
+    const payload = reviewerPayload(this.#state.active, task, budget);
+    const next: work.TaskRecord = {
+      ...task,
+      step: task.step + 1,
+      state: 'vetting',
+      detail: `${reviewer!.name} is reviewing it`,
+      reviewer: { budget },
+      metered: null,
+    };
+    this.#state.putTask(next);
+    const scopes = agentScopes(reviewer!);
+    this.#state.effects.perform(activityKey(next, 'review'), {
+      name: 'work.review',
+      kind: 'once',
+      payload,
+      fence: next.step,
+      attempt: 1,
+      deadline: null,
+      scopes,
+    });
+  }
+
+  /**
+   * Handles the reviewer agent's result. The reviewer can hold a change but not reject it, and an unclear answer holds it too.
+   */
+  onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
+    const reviewer = this.#state.active.spec.reviewer!;
+    const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
+    const began = isReviewing(reviewed) && (stopped || reviewed.metered != null);
+    const interrupted = began ? interruptedSpending(reviewer, reviewed.metered, reviewed.reviewer!.budget) : null;
+    const spending = outcome.status === 'done' ? agentSpending(outcome.value) : interrupted;
+    const cost = spending === null ? 0 : (this.#metering.charge(reviewed, spending, reviewer) ?? 0);
+    const last = lastAttempt(reviewed);
+    const task = withAttempt(reviewed, { ...last, reviewCost: Math.max(last.reviewCost ?? 0, cost) });
+    const requeued: work.TaskRecord = { ...task, state: 'ready', reviewer: { budget: null }, metered: null };
+    if (outcome.status === 'done') {
+      const { provider, over } = outcome.value;
+      if (provider !== undefined)
+        return this.#state.putTask({
+          ...requeued,
+          detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
+        });
+      this.#state.rateLimits.recordSuccess(reviewer.name, this.#state.now);
+      if (over !== undefined && over.scope !== 'attempt') {
+        const detail = formatExceededLimit(over, this.#state.active.spec.run);
+        this.#stopping.stop('limit', detail, false);
+        return this.#state.putTask({ ...requeued, detail });
+      }
+    } else if (stopped) {
+      const interruptions = task.interruptions + (began && !this.#state.limitReached ? 1 : 0);
+      if (interruptions < INTERRUPTIONS_MAX) return this.#state.putTask({ ...requeued, interruptions, detail: describeOutcome(outcome) });
+    }
+    const hold = outcome.status === 'done' ? outcome.value.hold : `it could not run: ${describeOutcome(outcome)}`;
+    const before = lastAttempt(task);
+    const reviewerReasons = boundedReasons(hold === null ? [] : [{ kind: 'reviewer', detail: `${reviewer.name}: ${hold}` }]);
+    const attempt = { ...before, review: [...(before.review ?? []), ...reviewerReasons] };
+    const { fence, change } = attempt;
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: this.#state.active.spec.run, task: task.spec.id, fence, change, reviewer: reviewer.name, hold },
+    });
+    this.#state.enqueue({ ...withAttempt(task, attempt), reviewer: null, metered: null }, attempt);
+  }
+
+  /** Holds a checked change for a person. Its git ref is kept, and no agent works on the task in the meantime. */
+  holdForReview(task: work.TaskRecord, reasons: readonly work.ReviewReason[]): void {
+    const attempt = { ...queuedAttempt(task, task.landing!), outcome: 'held' as const, endedAt: this.#state.now };
+    const { fence, agent, change } = attempt;
+    const detail = clip(`${reasons[0]!.kind}: ${reasons[0]!.detail}`, DETAIL_MAX);
+    this.#state.putTask({ ...withAttempt(task, attempt), state: 'held', detail, needsReview: reasons, landing: null });
+    this.#state.effects.audit({
+      kind: 'decision',
+      body: { run: this.#state.active.spec.run, task: task.spec.id, fence, agent, change, held: reasonsAsJson(reasons) },
+    });
+  }
+
+  /**
+   * Applies a person's decision about a held change. With `reopen`, a run that has ended starts a new session (counted in
+   * `sittings`) in which approved changes land but no agent starts.
+   */
+  onDecision({ task: id, change, decision, comment, by, reopen, policy }: work.Review): void {
+    const held = this.#state.tasks.get(id);
+    if (held?.state !== 'held' || lastAttempt(held).change !== change) return;
+    const run = this.#state.active;
+    if (!isActive(run)) {
+      if (!reopen) return;
+      const sittings = run.sittings + 1;
+      const deadline = this.#state.now + run.spec.limits.wallTime;
+      this.#state.putRun({
+        ...run,
+        phase: 'draining',
+        reason: 'review',
+        detail: '',
+        held: [],
+        endedAt: null,
+        deadline,
+        sittings,
+      });
+      this.#state.auditSession(policy);
+    }
+    const attempt = lastAttempt(held);
+    const reasons = held.needsReview ?? [];
+    const task = { ...held, needsReview: [] };
+    const { fence, agent, patch } = attempt;
+    const body = { run: run.spec.run, task: id, fence, agent, change, diff: patch?.sha256 ?? null, by, comment };
+    if (decision === 'approve') {
+      this.#state.effects.audit({ kind: 'decision', body: { ...body, approved: reasonsAsJson(reasons) } });
+      const approved = { ...attempt, outcome: 'running' as const, endedAt: null, approval: extendApproval(attempt, by, reasons) };
+      return this.#state.enqueue(withAttempt(task, approved), approved);
+    }
+    this.#state.effects.audit({ kind: 'decision', body: { ...body, refused: ['rejected-in-review'] } });
+    const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
+    const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
+    const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
+    // Count this as the first failure, so that the same agent continues from its diff regardless of the attempt limit.
+    this.#state.putTask({ ...rejected, state: 'ready', failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) });
+  }
+}

@@ -1,0 +1,221 @@
+/**
+ * The state that the parts of the run's actor share, and the only place that writes its records.
+ *
+ * The `run`, `task` and `probe` records are durable. The landing order is rebuilt from them on load, and the rate limits and
+ * circuit breakers of agents are in memory only.
+ */
+import type { Json, Millis } from '../../../../core/kernel/index.ts';
+import { assert } from '../../../../core/kernel/index.ts';
+import { work } from '../../../../core/contracts/index.ts';
+import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
+import { hasPendingInput } from '../../agents/core/conversation.ts';
+import { FailingAgents } from '../../agents/core/failing-agents.ts';
+import { unassignedAgents, TASKS_MAX } from '../../tasks/core/found-tasks.ts';
+import { agentScopes, withoutHaltedAgents } from '../../agents/core/halted-agents.ts';
+import { RateLimits } from '../../agents/core/rate-limits.ts';
+import { hashOfRecords } from '../../history/core/record-hash.ts';
+import { fitTaskRecord } from '../record-size.ts';
+import { getId, newLandingEntry, newTask } from '../records.ts';
+import { taskRivals } from '../../agents/core/rivals.ts';
+import { eligibleAgents } from '../../plan/core/routing/eligibility.ts';
+import { standingsField } from '../../history/core/standings.ts';
+
+/**
+ * A kind of activity of a task. `take` collects the agent's diff, `vet` runs quick checks on it, and `compose` applies it to the
+ * queue.
+ */
+export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
+
+const LIMIT_REASONS: ReadonlySet<work.RunRecord['reason']> = new Set(['time', 'limit', 'budget', 'quota', 'login']);
+
+export class RunState {
+  readonly failing: FailingAgents = new FailingAgents();
+  rateLimits: RateLimits = new RateLimits();
+  /** The earliest time at which agents may start. It delays them after a crash, because the resume may set a lower budget. */
+  startsAt: Millis = 0;
+  #run: work.RunRecord | null = null;
+  #tasks: Map<string, work.TaskRecord> = new Map();
+  #probes: Map<string, work.ProbeRecord> = new Map();
+  #queue: string[] = [];
+  #context: Context | null = null;
+  #out: Effects | null = null;
+
+  load(records: Iterable<StoredRecord>): void {
+    const tasks: work.TaskRecord[] = [];
+    const probes: work.ProbeRecord[] = [];
+    for (const { table, value } of records) {
+      if (table === 'run') this.#run = value as unknown as work.RunRecord;
+      else if (table === 'task') tasks.push(value as unknown as work.TaskRecord);
+      else if (table === 'probe') probes.push(value as unknown as work.ProbeRecord);
+    }
+    this.#probes = new Map(probes.toSorted((a, b) => a.order - b.order).map((probe) => [probe.spec.name, probe]));
+    tasks.sort((a, b) => a.order - b.order);
+    this.#tasks = new Map(tasks.map((task) => [task.spec.id, task]));
+    this.#queue = tasks
+      .filter((task) => task.landing !== null)
+      .toSorted((a, b) => a.landing!.position - b.landing!.position)
+      .map((task) => task.spec.id);
+  }
+
+  /** Binds the context and effects of the current input. The actor calls this before handling each one. */
+  enter(context: Context, out: Effects): void {
+    this.#context = context;
+    this.#out = out;
+  }
+
+  get run(): work.RunRecord | null {
+    return this.#run;
+  }
+
+  /** The tasks by id, in scheduling order. */
+  get tasks(): ReadonlyMap<string, work.TaskRecord> {
+    return this.#tasks;
+  }
+
+  /** The probes by name, in priority order. */
+  get probes(): ReadonlyMap<string, work.ProbeRecord> {
+    return this.#probes;
+  }
+
+  /** Ids of the tasks in the landing queue, head first. */
+  get queue(): readonly string[] {
+    return this.#queue;
+  }
+
+  /** The run record, for callers that know that the run has started. */
+  get active(): work.RunRecord {
+    assert(this.#run, 'there is no run');
+    return this.#run;
+  }
+
+  /**
+   * Whether the run is stopping at a limit such as time, budget or quota, so that `skein resume` should continue the interrupted
+   * work.
+   */
+  get limitReached(): boolean {
+    const { reason, cancelling, deadline } = this.active;
+    return LIMIT_REASONS.has(reason) || (cancelling && this.now >= deadline);
+  }
+
+  get now(): Millis {
+    return this.#context!.now;
+  }
+
+  get effects(): Effects {
+    return this.#out!;
+  }
+
+  putRun(run: work.RunRecord): void {
+    this.#run = run;
+    this.effects.put('run', run.spec.run, run as unknown as Json);
+  }
+
+  putTask(unfitted: work.TaskRecord): void {
+    const task = fitTaskRecord(unfitted);
+    this.#tasks.set(task.spec.id, task);
+    this.effects.put('task', task.spec.id, task as unknown as Json);
+  }
+
+  putProbe(probe: work.ProbeRecord): void {
+    this.#probes.set(probe.spec.name, probe);
+    this.effects.put('probe', probe.spec.name, probe as unknown as Json);
+  }
+
+  /**
+   * Appends tasks, up to the limit of a run. Returns the fields for the ledger entry: the added ids, and the hash of their specs
+   * (`asked`).
+   */
+  addTasks(tasks: readonly work.TaskSpec[]): { readonly tasks: readonly string[]; readonly asked: string } {
+    let order = Math.max(-1, ...[...this.#tasks.values()].map((task) => task.order)) + 1;
+    const joining = tasks.slice(0, Math.max(0, TASKS_MAX - this.#tasks.size));
+    for (const spec of joining) this.putTask(newTask(spec, order++));
+    return { tasks: joining.map(getId), asked: hashOfRecords(joining) };
+  }
+
+  /** Stores the task and starts its next activity. The task's incremented `step` is the activity's fencing token. */
+  perform<N extends keyof work.WorkActivities>(
+    task: work.TaskRecord,
+    step: Step,
+    name: N,
+    kind: 'idempotent' | 'once',
+    payload: work.WorkActivities[N][0],
+  ): void {
+    const next = { ...task, step: task.step + 1 };
+    this.putTask(next);
+    // Halting an agent stops only the steps that start its programs. Later steps are marked `reduces`, so finished work still
+    // lands, even while a halt drains the run.
+    const starts = step === 'workspace' || step === 'agent';
+    const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
+    const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
+    this.effects.perform(activityKey(next, step), { name, kind, payload, fence: next.step, attempt: 1, deadline: null, ...haltOptions });
+  }
+
+  hasRivals(task: work.TaskRecord): boolean {
+    return taskRivals(this.active.spec.agents, task.spec).length > 0;
+  }
+
+  /**
+   * Whether the task's changes are ranked automatically, among rival agents or by a goal's judge. They cannot be held for review.
+   */
+  competes(task: work.TaskRecord): boolean {
+    return this.hasRivals(task) || task.spec.judge.length > 0;
+  }
+
+  /**
+   * Returns the agents that may make the task's next attempt. A task that Skein found itself never goes to an agent that the user
+   * named for a specific task.
+   */
+  agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
+    const author = this.authorFor(task);
+    if (author !== undefined) return [author];
+    const agents = withoutHaltedAgents(this.active, eligibleAgents(this.active.spec, task), task.spec);
+    if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
+    const free = new Set(
+      unassignedAgents(
+        agents,
+        [...this.tasks.values()].map(({ spec }) => spec).filter(({ given }) => given),
+      ),
+    );
+    return agents.filter(({ name, only }) => only !== null || free.has(name));
+  }
+
+  /**
+   * Returns the agent whose session a pending reply continues, or undefined if there is no reply or no agent has worked on the
+   * task.
+   */
+  authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
+    if (!hasPendingInput(task)) return undefined;
+    return this.active.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
+  }
+
+  queued(): work.TaskRecord[] {
+    return this.#queue.map((id) => this.#tasks.get(id)!);
+  }
+
+  enqueue(task: work.TaskRecord, attempt: work.AttemptRecord): void {
+    const position = Math.max(0, ...this.#queue.map((id) => this.#tasks.get(id)!.landing!.position)) + 1;
+    this.#queue.push(task.spec.id);
+    const landing = newLandingEntry(position, attempt.fence, attempt.change!, attempt.base);
+    this.putTask({ ...task, state: 'queued', detail: '', workspace: null, landing });
+  }
+
+  dequeue(id: string): void {
+    this.#queue = this.#queue.filter((each) => each !== id);
+  }
+
+  runningChecks(): number {
+    return this.#queue.filter((id) => this.#tasks.get(id)!.landing!.stage === 'checking').length;
+  }
+
+  /** Records in the ledger the configuration of a resumed session. `sittings` counts the sessions of the run. */
+  auditSession(policy: work.PolicyInForce | undefined): void {
+    const { spec, sittings } = this.active;
+    const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };
+    this.effects.audit({ kind: 'config', body: { ...body, ...standingsField(spec.agents) } });
+  }
+}
+
+/** Returns the key of a task's activity. */
+export function activityKey(task: work.TaskRecord, step: Step): string {
+  return `${step}/${task.spec.id}`;
+}

@@ -1,0 +1,200 @@
+/**
+ * The part of the run's actor that decides which tasks are ready and which agents start, within the limits on concurrency and
+ * cost. All agents share one queue. If a task's preferred agent cannot start, an idle one may take it over (work stealing).
+ *
+ * An agent that keeps failing is paused and then gets one trial attempt. If that fails too and no other agent can take its tasks,
+ * the run stops.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { allot, type Allotment, findExhaustedTime, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { hasPendingInput } from '../../agents/core/conversation.ts';
+import { isAgentHalted } from '../../agents/core/halted-agents.ts';
+import { mergesAutomatically } from '../../delivery/core/merges.ts';
+import { ATTEMPTS_MAX } from '../record-size.ts';
+import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt } from '../records.ts';
+import { chooseNextAttempt } from '../../agents/core/rivals.ts';
+import { Estimates } from '../../plan/core/routing/estimates.ts';
+import { type Route, chooseRoutes, stolenFrom } from '../../plan/core/routing/routes.ts';
+import { describeTaskState } from '../../tasks/core/task-edits.ts';
+import { gatedTasks } from '../../verdict/core/tip-baseline.ts';
+import type { RunState } from './run-state.ts';
+import type { Stopping } from './stopping.ts';
+import type { Retries } from './retries.ts';
+import type { Attempts } from './attempts.ts';
+import type { Reviews } from './reviews.ts';
+
+/** The state of one pass over the ready tasks. */
+interface DispatchState {
+  /** The number of free agent slots. */
+  free: number;
+  ready: number;
+  readonly running: Map<string, number>;
+  /** Cached budget allotments by agent name, with the reviewer's under null. Every start clears the cache. */
+  readonly allotments: Map<string | null, Allotment>;
+}
+
+type Admission =
+  | { readonly kind: 'go'; readonly budget: number | null }
+  | { readonly kind: 'wait'; readonly obstacle: string }
+  | { readonly kind: 'stop'; readonly reason: work.RunRecord['reason']; readonly detail: string };
+
+export class Scheduler {
+  readonly #state: RunState;
+  readonly #stopping: Stopping;
+  readonly #retries: Retries;
+  readonly #attempts: Attempts;
+  readonly #reviews: Reviews;
+
+  constructor(state: RunState, stopping: Stopping, retries: Retries, attempts: Attempts, isReview: Reviews) {
+    this.#state = state;
+    this.#stopping = stopping;
+    this.#retries = retries;
+    this.#attempts = attempts;
+    this.#reviews = isReview;
+  }
+
+  /** Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as the limits allow. */
+  startReady(): void {
+    const run = this.#state.active;
+    const gated = gatedTasks(run, this.#state.tasks.values());
+    for (const task of this.#state.tasks.values()) {
+      if (task.state !== 'waiting' && task.state !== 'ready') continue;
+      if (chooseNextAttempt(this.#state.agentsFor(task), task) === null) {
+        this.#retries.giveUp(task, 'open', 'no agent is configured for it');
+        continue;
+      }
+      if (task.attempts.length >= ATTEMPTS_MAX && task.reviewer == null && !hasEditsInWorkspace(task)) {
+        this.#retries.giveUp(task, 'failed', `it has had ${ATTEMPTS_MAX} attempts, the limit for one task: give it to a new run`);
+        continue;
+      }
+      if (task.state === 'ready') continue;
+      const needs = task.spec.needs.map((id) => this.#state.tasks.get(id)!);
+      const failedDependency = needs.find((need) => need.state === 'open' || need.state === 'failed' || need.state === 'blocked');
+      if (failedDependency !== undefined)
+        this.#state.putTask({ ...task, state: 'blocked', detail: `needs ${failedDependency.spec.id}, which is ${describeTaskState(failedDependency)}` });
+      else if (!gated.has(task.spec.id) && needs.every((need) => need.state === 'landed'))
+        this.#state.putTask({ ...task, state: 'ready' });
+    }
+    if (run.phase !== 'working' || this.#state.now >= run.deadline || this.#state.now < this.#state.startsAt) return;
+    this.#dispatch(run);
+  }
+
+  /** Starts ready tasks in scheduling order, which puts the critical path first. */
+  #dispatch(run: work.RunRecord): void {
+    const agentsMax = run.spec.limits.agentsMax + (run.spec.limits.agentsElsewhere ?? 0);
+    const load: DispatchState = { free: agentsMax, ready: 0, running: new Map(), allotments: new Map() };
+    for (const task of this.#state.tasks.values()) {
+      if (task.state === 'ready') load.ready += 1;
+      if (!isBusy(task)) continue;
+      load.free -= 1;
+      incrementCount(load.running, isReviewing(task) ? run.spec.reviewer!.name : lastAttempt(task).agent);
+    }
+    let estimates: Estimates | null = null;
+    const estimate = (): Estimates =>
+      (estimates ??= new Estimates(run.spec.agents, this.#state.tasks.values(), run.spec.routing?.strategy));
+    for (const task of this.#state.tasks.values()) {
+      if (load.free <= 0 || this.#state.active.phase !== 'working') return;
+      if (task.state !== 'ready') continue;
+      if (hasEditsInWorkspace(task)) {
+        this.#attempts.take(task);
+        load.free -= 1;
+        continue;
+      }
+      if (this.isHalted(task)) continue;
+      const agent = task.reviewer != null ? this.#startReviewer(task, load) : this.#startAttempt(task, load, estimate);
+      if (agent === null) continue;
+      load.allotments.clear();
+      load.ready -= 1;
+      load.free -= 1;
+      incrementCount(load.running, agent);
+    }
+  }
+
+  #startReviewer(task: work.TaskRecord, load: DispatchState): string | null {
+    const { name } = this.#state.active.spec.reviewer!;
+    const admission = this.#admit(name, task, load);
+    if (admission.kind === 'stop') this.#stopping.stop(admission.reason, admission.detail, false);
+    if (admission.kind !== 'go') return null;
+    this.#reviews.startReviewer(task, admission.budget);
+    return name;
+  }
+
+  /**
+   * Starts the task with its preferred agent, or else with the best idle agent that may steal it. Returns the agent, or null if
+   * none started.
+   */
+  #startAttempt(task: work.TaskRecord, load: DispatchState, estimate: () => Estimates): string | null {
+    const agents = this.#state.agentsFor(task);
+    // A git merge and a person's edits cost nothing, so they need no budget.
+    if (mergesAutomatically(task, hasPendingInput(task))) return this.#attempts.startMerge(task, chooseNextAttempt(agents, task)!.agent);
+    if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
+    if (agents.every(({ name }) => this.#busyReason(name, load) !== null)) return null;
+    const [preferred, ...alternatives] =
+      this.#state.authorFor(task) === undefined
+        ? chooseRoutes(this.#state.active.spec, agents, task, estimate)
+        : [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } } as const];
+    const admission = this.#admit(preferred!.agent, task, load);
+    if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
+    // A limit that the user set stops the run. A failing agent stops it only if no other agent can take the task.
+    const isBroken = admission.kind === 'stop' && admission.reason === 'agent-failing';
+    let waits = admission.kind === 'wait';
+    for (const alternative of waits || isBroken ? alternatives : []) {
+      const alternativeAdmission = this.#admit(alternative.agent, task, load);
+      const obstacle = admission.kind === 'wait' ? admission.obstacle : 'keeps failing';
+      if (alternativeAdmission.kind === 'go') return this.#start(task, stolenFrom(alternative, preferred!.agent, obstacle), alternativeAdmission.budget);
+      waits ||= alternativeAdmission.kind === 'wait';
+    }
+    if (admission.kind === 'stop' && !waits) this.#stopping.stop(admission.reason, admission.detail, false);
+    return null;
+  }
+
+  #start(task: work.TaskRecord, route: Route, budget: number | null): string {
+    const { agent, why } = route;
+    if (why !== undefined) {
+      const attempt = { run: this.#state.active.spec.run, task: task.spec.id, fence: task.fence + 1, agent };
+      this.#state.effects.audit({ kind: 'decision', body: { ...attempt, routed: why.rule, detail: why.detail } });
+    }
+    this.#attempts.start(task, route, budget);
+    return agent;
+  }
+
+  /**
+   * Decides whether the agent may start now. After `go` the caller must start it, because a paused agent is granted only one
+   * trial.
+   */
+  #admit(agent: string, task: work.TaskRecord, load: DispatchState): Admission {
+    const { active: run, now } = this.#state;
+    const obstacle = this.#busyReason(agent, load);
+    if (obstacle !== null) return { kind: 'wait', obstacle };
+    const isReview = task.reviewer != null;
+    const payer = isReview ? null : agent;
+    const slots = Math.min(load.ready, load.free);
+    const allotted = load.allotments.get(payer) ?? allot(run, [...this.#state.tasks.values()], agent, slots, isReview);
+    load.allotments.set(payer, allotted);
+    if (allotted.kind === 'wait') return { kind: 'wait', obstacle: 'waits for budget' };
+    if (allotted.kind === 'over' && allotted.over.scope === 'run' && allotted.over.what === 'cost')
+      return { kind: 'stop', reason: 'budget', detail: `the next attempt (${task.spec.id}) would exceed the budget` };
+    const over = allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
+    if (over !== null) return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(over, run.spec.run) };
+    const failing = this.#state.failing.admit(agent, now);
+    if (failing === 'give up') return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };
+    if (failing === null) return { kind: 'go', budget: allotted.kind === 'go' ? allotted.budget : null };
+    this.#state.effects.timer('again', failing);
+    return { kind: 'wait', obstacle: 'is paused after repeated failures' };
+  }
+
+  /** Returns why the agent cannot start any task now, or null if it is available. */
+  #busyReason(agent: string, { running }: DispatchState): string | null {
+    if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) return 'is rate-limited';
+    const slotsMax = this.#state.active.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity;
+    return (running.get(agent) ?? 0) >= slotsMax ? 'is busy' : null;
+  }
+
+  /** Whether the agent that would take the task next is halted. */
+  isHalted(task: work.TaskRecord): boolean {
+    if (task.reviewer != null) return isAgentHalted(this.#state.active, this.#state.active.spec.reviewer!);
+    const next = chooseNextAttempt(this.#state.agentsFor(task), task);
+    const agent = this.#state.active.spec.agents.find(({ name }) => name === next?.agent);
+    return agent !== undefined && isAgentHalted(this.#state.active, agent);
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * The part of the run's actor that starts and resumes a run. A session is one `skein run` or `skein resume`, and has its own time
+ * limit and alerts. The run record counts sessions in `sittings`.
+ */
+import { system, work } from '../../../../core/contracts/index.ts';
+import { RateLimits } from '../../agents/core/rate-limits.ts';
+import { hashOfRequest } from '../../history/core/record-hash.ts';
+import { isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
+import { standingsField, withStandings } from '../../history/core/standings.ts';
+import { currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
+import { activityKey, type RunState } from './run-state.ts';
+import { type Baselines, BASELINE_FENCES_PER_SESSION } from './baselines.ts';
+
+const ALERTS_MAX = 50;
+
+export class Sessions {
+  readonly #state: RunState;
+  readonly #baselines: Baselines;
+
+  constructor(state: RunState, baselines: Baselines) {
+    this.#state = state;
+    this.#baselines = baselines;
+  }
+
+  begin(spec: work.RunSpec): void {
+    if (this.#state.run !== null) return; // a host has one run, so a duplicate is ignored
+    const problem = taskOrderProblem(spec.tasks);
+    if (problem !== null) {
+      this.#state.effects.audit({ kind: 'input.refused', body: { run: spec.run, reason: 'invalid', detail: problem } });
+      return;
+    }
+    const { tasks, ...rest } = spec;
+    const now = this.#state.now;
+    this.#state.putRun(newRun(rest, now));
+    for (const [order, task] of tasks.entries()) this.#state.putTask(newTask(task, order));
+    for (const [order, probe] of spec.probes.entries()) this.#state.putProbe(newProbe(probe, order, spec.sandbox));
+    this.#state.effects.timer('deadline', now + spec.limits.wallTime);
+    const { run, base, planHash, limits, sandbox, policy } = spec;
+    const requestHash = hashOfRequest(rest, tasks);
+    this.#state.effects.audit({
+      kind: 'config',
+      body: {
+        run,
+        base,
+        planHash,
+        limits,
+        sandbox,
+        tasks: tasks.length,
+        asked: requestHash,
+        policy: policy ?? null,
+        rules: work.RULES_VERSION,
+        ...standingsField(spec.agents),
+      },
+    });
+    this.#baselines.start(1);
+  }
+
+  resume({ limits, policy, tipTree, standings, reply }: work.Resume): void {
+    const run = this.#state.run;
+    if (run === null) return;
+    const deadline = this.#state.now + limits.wallTime;
+    const sittings = run.sittings + 1;
+    const hadEnded = !isActive(run);
+    this.#state.putRun({
+      ...run,
+      spec: {
+        ...run.spec,
+        limits,
+        agents: standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
+      },
+      // Activities that are still being cancelled come back as interruptions and are retried.
+      phase: run.baseline === null ? 'baseline' : 'working',
+      reason: '',
+      detail: '',
+      cancelling: false,
+      held: [],
+      alerts: [], // each session starts without alerts
+      endedAt: null,
+      deadline,
+      sittings,
+    });
+    this.#state.effects.timer('deadline', deadline);
+    this.#state.auditSession(policy);
+    this.#state.rateLimits = new RateLimits();
+    this.#state.startsAt = 0;
+    // Attempts that are being prepared reserved their cost under the higher budget, so cancel them.
+    if ((limits.costMax ?? Infinity) < (run.spec.limits.costMax ?? Infinity))
+      for (const task of this.#state.tasks.values())
+        if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
+    if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
+    // Run the checks on the branch tip again. The user may have repaired an unusable check, or an earlier release may have landed
+    // changes without updating the baseline.
+    if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
+      this.#baselines.remeasure(run.tipTree ?? tipTree);
+    if (reply !== undefined) return;
+    for (const task of this.#state.tasks.values()) {
+      // A resume retries the tasks that were given up (`open`). Their agents still see the earlier failures.
+      if (task.state === 'open')
+        this.#state.putTask({
+          ...task,
+          state: 'waiting',
+          detail: '',
+          failures: 0,
+          conflicts: 0,
+          interruptions: 0,
+          errors: 0,
+          round: null,
+        });
+      else if (task.state === 'blocked') this.#state.putTask({ ...task, state: 'waiting', detail: '' });
+    }
+    for (const probe of this.#state.probes.values())
+      if (probe.state === 'failed') this.#state.putProbe({ ...probe, state: 'waiting', detail: '' });
+  }
+
+  /**
+   * Records in the ledger that the run was delivered to a branch. It changes no record, so an ended run's last checkpoint stays
+   * valid.
+   */
+  onDelivery({ run, by, branch, from, to }: work.Delivery): void {
+    this.#state.effects.audit({ kind: 'decision', body: { run, delivered: branch, from, to, by } });
+  }
+
+  /** Records external actions, such as a push or a pull request, in the ledger. It changes no record either. */
+  onOutward({ run, by, actions }: work.Outward): void {
+    for (const action of actions) this.#state.effects.audit({ kind: 'decision', body: { run, ...action, by } });
+  }
+
+  /** Alerts are recorded for reports and do not affect the run. */
+  onAlert(alert: system.Alert): void {
+    const run = this.#state.run;
+    if (run === null || !isActive(run)) return;
+    const others = (run.alerts ?? []).filter(({ rule, labels }) => rule !== alert.rule || labels !== alert.labels);
+    this.#state.putRun({ ...run, alerts: [{ ...alert, at: this.#state.now }, ...others].slice(0, ALERTS_MAX) });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, alert: alert.rule, ...alert } });
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * The part of the run's actor that adds and cancels individual tasks while the run is live. The running step of a cancelled task
+ * still reports its outcome as usual, so that its cost is charged and its workspace removed.
+ */
+import { work } from '../../../../core/contracts/index.ts';
+import { isBusy } from '../records.ts';
+import { addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../../tasks/core/task-edits.ts';
+import type { Landing } from './landing.ts';
+import type { Retries } from './retries.ts';
+import type { RunState } from './run-state.ts';
+import { cancellableKey } from './stopping.ts';
+
+const UNDECIDED: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['running', 'candidate', 'held']);
+
+export class TaskControl {
+  readonly #state: RunState;
+  readonly #retries: Retries;
+  readonly #landing: Landing;
+
+  constructor(state: RunState, retries: Retries, landing: Landing) {
+    this.#state = state;
+    this.#retries = retries;
+    this.#landing = landing;
+  }
+
+  add(request: work.AddTask): void {
+    const { run, tasks } = this.#state;
+    const { by, more = [] } = request;
+    const [records, all] = [[...tasks.values()], [request, ...more]];
+    if (run === null || addedTaskCapacity(records) < all.length || whyNotAdded(run, records, all) !== null) return;
+    const directoryField = run.spec.directory === undefined ? {} : { directory: run.spec.directory };
+    for (const { task: id, title, text, needs, claims, capabilities } of all) {
+      const spec = { id, title, text, needs, claims, checks: [], agent: null, estimate: 0, given: true, ...work.WITHOUT_GOAL };
+      const added = this.#state.addTasks([{ ...spec, ...(capabilities === undefined ? {} : { capabilities }), ...directoryField }]);
+      this.#state.putTask({ ...tasks.get(id)!, addedBy: by });
+      this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, added: title, by, ...added } });
+    }
+  }
+
+  cancel({ task: id, by }: work.CancelTask): void {
+    const { run, tasks } = this.#state;
+    const task = tasks.get(id);
+    if (run === null || task === undefined || whyNotCancelled(run, task) !== null) return;
+    this.#state.putTask({ ...task, cancelledBy: by });
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, task: id, cancelled: task.state, by } });
+    this.windDown(id);
+  }
+
+  /**
+   * Cancels the running step of a cancelled task, or ends the task if no step is running. The actor calls this again after each
+   * of the task's outcomes.
+   */
+  windDown(id: string): void {
+    const found = this.#state.tasks.get(id)!;
+    if (found.cancelledBy === undefined) return;
+    if (isBusy(found)) {
+      const key = cancellableKey(found);
+      if (key !== null) this.#state.effects.cancel(key);
+      return;
+    }
+    if (found.landing !== null) this.#landing.withdraw(id);
+    if (found.workspace !== null) this.#retries.discardWorkspace(found);
+    const task = this.#state.tasks.get(id)!;
+    const attempts = task.attempts.map((attempt): work.AttemptRecord =>
+      UNDECIDED.has(attempt.outcome)
+        ? { ...attempt, outcome: 'interrupted', endedAt: attempt.endedAt ?? this.#state.now }
+        : attempt,
+    );
+    const ended = { ...task, attempts, needsReview: [], reviewer: null, workspace: null };
+    this.#retries.giveUp(ended, 'failed', `cancelled by ${found.cancelledBy}`);
+  }
+}

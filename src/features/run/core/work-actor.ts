@@ -1,0 +1,215 @@
+/**
+ * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every decision and does no I/O,
+ * which activities perform. This file routes each input to the part of the actor that handles it, and the parts share one
+ * `RunState`.
+ *
+ *   task:  waiting ─▶ ready ─▶ preparing ─▶ working ─▶ taking ─▶ vetting ─▶ queued ─▶ landing ─▶ landed
+ *                       ▲       (clone)     (agent)    (diff)    (quick checks) │
+ *                       └────────────────────── rejected ───────────────────────┘
+ *
+ * A rejected task is retried by the same agent with its diff and the error, then from a clean tree with both errors. After that
+ * it is given up, which is the state `open`.
+ */
+import type { Millis } from '../../../core/kernel/index.ts';
+import { assert, unreachable } from '../../../core/kernel/index.ts';
+import { system, work } from '../../../core/contracts/index.ts';
+import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Contract, Envelope } from '../../../core/protocol/index.ts';
+import { runEnding } from './ending.ts';
+import { clip } from './record-size.ts';
+import { isActive, isRemeasuring } from './records.ts';
+import { DETAIL_MAX } from './actor/bounds.ts';
+import { RunState, type Step } from './actor/run-state.ts';
+import { Stopping } from './actor/stopping.ts';
+import { Metering } from './actor/metering.ts';
+import { Baselines } from './actor/baselines.ts';
+import { Sessions } from './actor/sessions.ts';
+import { Retries } from './actor/retries.ts';
+import { Attempts } from './actor/attempts.ts';
+import { Reviews } from './actor/reviews.ts';
+import { Landing } from './actor/landing.ts';
+import { Replies } from './actor/replies.ts';
+import { Probes } from './actor/probes.ts';
+import { Scheduler } from './actor/scheduler.ts';
+import { TaskControl } from './actor/task-control.ts';
+
+/** How long a restarted host waits for a resume before an expired time limit stops the run. */
+const RESUME_GRACE: Millis = 5000;
+
+export type WorkQuestion = { readonly kind: 'view' };
+export interface WorkView {
+  readonly run: work.RunRecord | null;
+  readonly tasks: readonly work.TaskRecord[];
+  readonly probes: readonly work.ProbeRecord[];
+}
+
+export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
+  readonly name: string = work.WORK_ROOM;
+  readonly recordVersion: number = 1;
+  readonly contracts: readonly Contract[] = [
+    work.RunIntent,
+    work.DrainIntent,
+    work.KillIntent,
+    work.ResumeIntent,
+    system.AlertEvent,
+    work.HoldIntent,
+    work.WaitIntent,
+    work.UsageIntent,
+    work.ReviewIntent,
+    work.AddTaskIntent,
+    work.CancelTaskIntent,
+    work.DeliveryIntent,
+    work.ReplyIntent,
+    work.OutwardIntent,
+  ];
+  readonly #state: RunState = new RunState();
+  readonly #stopping: Stopping = new Stopping(this.#state);
+  readonly #metering: Metering = new Metering(this.#state, this.#stopping);
+  readonly #baselines: Baselines = new Baselines(this.#state, this.#stopping);
+  readonly #sessions: Sessions = new Sessions(this.#state, this.#baselines);
+  readonly #retries: Retries = new Retries(this.#state);
+  readonly #attempts: Attempts = new Attempts(this.#state, this.#stopping, this.#metering, this.#retries);
+  readonly #reviews: Reviews = new Reviews(this.#state, this.#stopping, this.#metering);
+  readonly #landing: Landing = new Landing(this.#state, this.#stopping, this.#baselines, this.#retries, this.#reviews);
+  readonly #control: TaskControl = new TaskControl(this.#state, this.#retries, this.#landing);
+  readonly #replies: Replies = new Replies(this.#state, this.#landing);
+  readonly #probes: Probes = new Probes(this.#state);
+  readonly #scheduler: Scheduler = new Scheduler(this.#state, this.#stopping, this.#retries, this.#attempts, this.#reviews);
+
+  load(records: Iterable<StoredRecord>, now: Millis, out: Effects): void {
+    this.#state.load(records);
+    const { run } = this.#state;
+    if (run === null || !isActive(run)) return;
+    out.timer('deadline', Math.max(run.deadline, now + RESUME_GRACE));
+    out.timer('again', now); // wakes tasks that waited for a paused agent
+    if (run.spec.limits.costMax === null) return;
+    this.#state.startsAt = now + RESUME_GRACE;
+    out.timer('resume-grace', this.#state.startsAt);
+  }
+
+  query(_question: WorkQuestion): WorkView {
+    return { run: this.#state.run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] };
+  }
+
+  handle(input: ActorInput, context: Context, out: Effects): void {
+    this.#state.enter(context, out);
+    switch (input.kind) {
+      case 'message':
+        this.#onMessage(input.envelope);
+        break;
+      case 'timer':
+        if (input.key === 'deadline') this.#stopping.stop('time', 'the time limit was reached', true);
+        break;
+      case 'activity':
+        this.#onOutcome(input.key, input.fence, this.#stopping.cancelIfHalted(input.key, input.outcome));
+        break;
+      default:
+        unreachable(input);
+    }
+    this.#advance();
+  }
+
+  #onMessage(envelope: Envelope): void {
+    switch (envelope.type) {
+      case work.RunIntent.type:
+        return this.#sessions.begin(envelope.data as work.RunSpec);
+      case work.DrainIntent.type:
+        return this.#stopping.stop('drained', (envelope.data as { why?: string }).why ?? 'a drain was requested', false);
+      case work.KillIntent.type:
+        return this.#stopping.stop('killed', (envelope.data as { why?: string }).why ?? 'asked to stop at once', true);
+      case work.HoldIntent.type:
+        return this.#stopping.haltAgents((envelope.data as { scopes: readonly string[] }).scopes);
+      case work.WaitIntent.type:
+        return this.#attempts.onWait(envelope.data as work.Wait);
+      case work.UsageIntent.type:
+        return this.#metering.onUsage(envelope.data as work.Usage);
+      case work.ReviewIntent.type:
+        return this.#reviews.onDecision(envelope.data as work.Review);
+      case work.AddTaskIntent.type:
+        return this.#control.add(envelope.data as work.AddTask);
+      case work.CancelTaskIntent.type:
+        return this.#control.cancel(envelope.data as work.CancelTask);
+      case work.DeliveryIntent.type:
+        return this.#sessions.onDelivery(envelope.data as work.Delivery);
+      case work.OutwardIntent.type:
+        return this.#sessions.onOutward(envelope.data as work.Outward);
+      case work.ReplyIntent.type:
+        return this.#replies.receive(envelope.data as work.Reply);
+      case work.ResumeIntent.type: {
+        const resume = envelope.data as work.Resume;
+        this.#sessions.resume(resume);
+        return resume.reply && this.#replies.receive(resume.reply);
+      }
+      case system.AlertEvent.type:
+        return this.#sessions.onAlert(envelope.data as system.Alert);
+    }
+  }
+
+  #onOutcome(key: string, fence: number, outcome: Outcome): void {
+    if (key === 'baseline') return this.#baselines.onBaseline(fence, outcome as Outcome<work.BaselineResult>);
+    if (key === 'remeasure') return this.#baselines.onRemeasured(outcome as Outcome<work.BaselineResult>);
+    const slash = key.indexOf('/');
+    const step = key.slice(0, slash);
+    if (step === 'discard') return;
+    if (step === 'probe') return this.#probes.onProbe(key.slice(slash + 1), fence, outcome as Outcome<work.ProbeResult>);
+    const task = this.#state.tasks.get(key.slice(slash + 1));
+    assert(task, `an outcome came for the unknown task ${key}`);
+    if (fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
+    this.#onStep(step as Step, task, outcome);
+    this.#control.windDown(task.spec.id);
+  }
+
+  #onStep(step: Step, task: work.TaskRecord, outcome: Outcome): void {
+    switch (step) {
+      case 'workspace':
+        return this.#attempts.onWorkspace(task, outcome as Outcome<work.WorkspaceResult>);
+      case 'agent':
+        return this.#attempts.onAgent(task, outcome as Outcome<work.AgentResult>);
+      case 'take':
+        return this.#attempts.onTake(task, outcome as Outcome<work.TakeResult | null>);
+      case 'vet':
+        return this.#attempts.onVet(task, outcome as Outcome<work.VetResult>);
+      case 'review':
+        return this.#reviews.onReviewer(task, outcome as Outcome<work.ReviewerResult>);
+      case 'compose':
+        return this.#landing.onCompose(task, outcome as Outcome<work.ComposeResult>);
+      case 'check':
+        return this.#landing.onCheck(task, outcome as Outcome<work.CheckResult>);
+      case 'land':
+        return this.#landing.onLand(task, outcome as Outcome<work.LandResult>);
+      default:
+        unreachable(step);
+    }
+  }
+
+  /** Starts everything that may start now, and ends the run if nothing is left. Called after every input. */
+  #advance(): void {
+    const run = this.#state.run;
+    // Even a stop must wait for the outcome of the baseline checks.
+    if (run === null || !isActive(run) || run.baseline === null) return;
+    this.#baselines.startIfDue();
+    this.#replies.advance();
+    if (!isRemeasuring(run)) this.#landing.advance();
+    this.#scheduler.startReady();
+    this.#probes.startNext();
+    this.#finishIfOver();
+  }
+
+  #finishIfOver(): void {
+    const run = this.#state.active;
+    const ending = runEnding(run, [...this.#state.tasks.values()], [...this.#state.probes.values()], (task) =>
+      this.#scheduler.isHalted(task),
+    );
+    if (ending === null) return;
+    if (ending === 'halted') {
+      this.#stopping.stop(
+        'killed',
+        clip(`the remaining tasks need agents that are halted: ${(run.held ?? []).join(', ')}`, DETAIL_MAX),
+        false,
+      );
+      return this.#stopping.settle('stopped');
+    }
+    this.#state.putRun({ ...run, reason: ending.reason, detail: ending.detail });
+    this.#stopping.settle(ending.phase);
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Builds the message of a landed commit: the task's title and text, followed by `Skein-*` trailers that let crash recovery,
+ * people and tools identify the commit.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { completionText } from '../../../../core/protocol/completion.ts';
+import type { Completion } from '../../verdict/core/completion.ts';
+
+const SUBJECT_MAX = 72; // the length that git's tools show without truncation
+const BODY_MAX = 4000;
+
+const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
+
+export interface CommitFacts {
+  readonly run: Pick<work.RunSpec, 'run' | 'commitMessage'>;
+  readonly task: work.TaskSpec;
+  readonly attempt: Pick<work.AttemptRecord, 'fence' | 'agent' | 'approval' | 'editedBy' | 'automatic'>;
+  readonly merge?: work.MergeRequest | undefined;
+}
+
+/**
+ * The check results of a commit. They are known only after the commit was created, so the commit that lands is a copy whose
+ * message includes them.
+ */
+export interface CommitVerdict extends Completion {
+  readonly verdicts: readonly work.VerdictSummary[];
+  /** How many later commits of the batch the checked tree includes. 0 means that this commit's own tree was checked. */
+  readonly later: number;
+  /** The review reasons that `allow:` or a person's approval covered. */
+  readonly accepted: readonly work.ReviewReason[];
+}
+
+export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdict?: CommitVerdict): string {
+  const title = oneLine(task.title);
+  const text = merge !== undefined || task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
+  const values: Readonly<Record<string, string>> = {
+    title,
+    text,
+    id: oneLine(task.id),
+    run: run.run,
+    agent: oneLine(attempt.agent),
+  };
+  const body =
+    run.commitMessage === undefined
+      ? `${shortened(title, SUBJECT_MAX)}\n\n${text}`
+      : run.commitMessage.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
+          Object.hasOwn(values, name) ? values[name]! : whole,
+        );
+  const trailers = [
+    `Skein-Run: ${run.run}`,
+    `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
+    `Skein-Agent: ${oneLine(attempt.agent)}`,
+    ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
+    ...(merge === undefined ? [] : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
+    ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
+  ];
+  return `${sanitizeBody(body.trim() === '' ? title : body.trim())}\n\n${trailers.join('\n')}\n`;
+}
+
+/** Formats the value of the `Skein-Verdict` trailer, such as `red (lint), green (npm test) when it landed`. */
+export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0): string {
+  if (verdicts.length === 0) return 'no checks';
+  const parts = (['red', 'timed-out', 'unavailable', 'green'] as const).flatMap((status) => {
+    const names = verdicts.filter((verdict) => verdict.status === status).map(({ check }) => oneLine(check));
+    return names.length === 0 ? [] : [`${status} (${formatList(names, 20)})`];
+  });
+  if (later === 0) return `${parts.join(', ')} when it landed`;
+  return `not checked on its own; ${parts.join(', ')} together with the next ${later === 1 ? 'commit' : `${later} commits`}`;
+}
+
+/** Returns what is wrong with a `commit-message` template, or null if it is valid. */
+export function templateProblem(template: string): string | null {
+  const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(([, name]) => !PLACEHOLDERS.some((known) => known === name));
+  return unknown === undefined ? null : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
+}
+
+function verdictTrailers(
+  { verdicts, later, verifiedBy, newTests, accepted }: CommitVerdict,
+  approver: string | undefined,
+): string[] {
+  const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');
+  const review = approver === undefined ? 'allowed in advance' : `approved by ${oneLine(approver)}`;
+  return [
+    `Skein-Verdict: ${verdictText(verdicts, later)}`,
+    `Skein-Completion: ${oneLine(completionText(verdicts, verifiedBy, newTests))}`,
+    ...(approver === undefined && kinds === '' ? [] : [`Skein-Review: ${review}${kinds === '' ? '' : ` (${kinds})`}`]),
+  ];
+}
+
+function formatList(names: readonly string[], max: number): string {
+  return names.length <= max ? names.join(', ') : `${names.slice(0, max).join(', ')} and ${names.length - max} more`;
+}
+
+function shortened(text: string, max: number): string {
+  return text.length <= max
+    ? text
+    : `${text
+        .slice(0, max - 3)
+        .replace(/[\uD800-\uDBFF]$/, '')
+        .trimEnd()}...`;
+}
+
+function oneLine(text: string): string {
+  return printable(text, false).replace(/ +/g, ' ').trim();
+}
+
+/** Removes control characters, and indents lines that start with `Skein-` so that a task's text cannot forge a trailer. */
+function sanitizeBody(text: string): string {
+  return printable(text.replaceAll('\r\n', '\n'), true).replace(/^(skein-)/gim, ' $1');
+}
+
+/** Replaces control characters with spaces. Line feeds are kept if `lines` is true. */
+function printable(text: string, lines: boolean): string {
+  let out = '';
+  for (const char of text) {
+    const code = char.codePointAt(0)!;
+    out += (code < 32 && !(lines && code === 10)) || code === 127 ? ' ' : char;
+  }
+  return out;
+}

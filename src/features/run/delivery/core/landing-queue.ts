@@ -1,0 +1,174 @@
+/**
+ * Queries over the landing queue, in which each change is applied on top of the one before it and checked before it lands. They
+ * determine which check results are still valid and what may land now, and build the payloads of checks and landings. The "tip"
+ * is the head of the run's branch.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { BatchEntry } from './batches.ts';
+import { commitMessage } from './commit-message.ts';
+import { completionEvidence } from '../../verdict/core/completion.ts';
+import { clip } from '../../core/record-size.ts';
+import { queuedAttempt } from '../../core/records.ts';
+import { mayInstallOnline, pendingReasons, allReviewReasons } from '../../verdict/core/review.ts';
+import { checksToImprove, currentTipBaseline } from '../../verdict/core/tip-baseline.ts';
+
+/** How much of a task's text is searched for the names of failing tests. It is bounded because payloads are stored as records. */
+const TASK_TEXT_CHARS_MAX = 16 * 1024;
+
+/** The tasks that have a landing entry, in queue order. */
+type Queue = readonly work.TaskRecord[];
+
+/**
+ * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another one repaired
+ * or added, and a verifying test or a review reason could not be attributed to one change.
+ */
+export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
+  const { review = [], approval } = queuedAttempt(task, task.landing!);
+  if (altersChecks(task) || review.length > 0 || approval !== undefined || task.merge !== undefined) return true;
+  const { regeneration } = task.landing!;
+  if (regeneration?.failed !== undefined || regeneration?.review !== undefined) return true;
+  return task.spec.checks.length > 0 || task.spec.mends !== null || currentTipBaseline(run).failing.length > 0;
+}
+
+/**
+ * Whether the agent's diff, or the files regenerated with it, change a test, a check's script or configuration, or dependencies.
+ */
+export function altersChecks(task: work.TaskRecord): boolean {
+  return queuedAttempt(task, task.landing!).altersChecks === true || task.landing!.regeneration?.altersChecks === true;
+}
+
+/** Returns the review reasons of a queued change that neither `allow:` nor an approval covers. */
+export function pendingReviewReasons(run: work.RunRecord, task: work.TaskRecord): readonly work.ReviewReason[] {
+  return pendingReasons(run, task.spec, queuedAttempt(task, task.landing!), task.landing!.found);
+}
+
+/** Returns all review reasons of a queued change. Once the change may land, all of them have been accepted. */
+export function acceptedReviewReasons(task: work.TaskRecord): readonly work.ReviewReason[] {
+  return allReviewReasons(queuedAttempt(task, task.landing!), task.landing!.found);
+}
+
+/** Whether the change was checked and cannot land, because it broke a rule or needs review. */
+export function isBlockedByCheck(run: work.RunRecord, task: work.TaskRecord): boolean {
+  const { stage, violations } = task.landing!;
+  return stage === 'checked' && (violations.length > 0 || pendingReviewReasons(run, task).length > 0);
+}
+
+/**
+ * Whether a check result is out of date. Either it was compared with a baseline that is no longer the tip's, or the change was
+ * left untested because it had to wait for earlier changes (`early`), which have now landed.
+ */
+export function isStale(run: work.RunRecord, { against, early, found, onto }: work.LandingEntry): boolean {
+  return against !== currentTipBaseline(run).blob.sha256 || (early === true && found?.untested !== undefined && onto === run.tip);
+}
+
+/** Whether an earlier change in the queue may add dependencies, which only the check of that change may fetch. */
+export function waitsForInstall(queue: Queue, task: work.TaskRecord): boolean {
+  return queue.slice(0, queue.indexOf(task)).some(altersChecks);
+}
+
+export function toBatchEntry(run: work.RunRecord, task: work.TaskRecord, risk: (agent: string) => number): BatchEntry {
+  const entry = task.landing!;
+  return { stage: entry.stage, red: isBlockedByCheck(run, task), risk: risk(queuedAttempt(task, entry).agent), alone: mustCheckAlone(run, task) };
+}
+
+/**
+ * Returns the last task of the longest prefix of the queue that may land now, or null. The task's check has passed, and the
+ * commits up to it form an unbroken chain from the tip.
+ */
+export function lastLandable(run: work.RunRecord, queue: Queue): work.TaskRecord | null {
+  let landable: work.TaskRecord | null = null;
+  let onto = run.tip;
+  for (const [at, task] of queue.entries()) {
+    const { stage, onto: parentCommit, commit } = task.landing!;
+    const alone = mustCheckAlone(run, task);
+    if (commit === '' || parentCommit !== onto || stage === 'landing' || (alone && at > 0)) break;
+    if (stage === 'checked' && !isBlockedByCheck(run, task)) landable = task;
+    if (alone) break;
+    onto = commit;
+  }
+  return landable;
+}
+
+/** Builds the payload that checks `task`. The checked tree includes the landed tasks and all changes before it in the queue. */
+export function checkPayload(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  queue: Queue,
+  task: work.TaskRecord,
+): work.CheckPayload {
+  const { spec, baseline } = run;
+  const entry = task.landing!;
+  const merged = task.merge?.prepared;
+  const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
+  const { given, title, text } = task.spec;
+  const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, TASK_TEXT_CHARS_MAX) } } : {};
+  const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
+  // A check uses claims only to waive review, which a task added to a live run may not do.
+  const claims = task.addedBy === undefined ? task.spec.claims : [];
+  const guards = guardChecks(earlier).filter(({ command }) => !task.spec.checks.includes(command));
+  return {
+    run: spec.run,
+    repository: spec.repository,
+    task: task.spec.id,
+    fence: entry.fence,
+    commit: entry.commit,
+    tree: entry.tree,
+    checks: spec.checks,
+    taskChecks: [...new Set(task.spec.checks)],
+    mends: merged === undefined ? checksToImprove(run, task.spec) : [],
+    setup: spec.setup,
+    baseline: blob,
+    unstable: [...baseline!.unstable, ...(merged?.unstable ?? [])],
+    serial: baseline!.serial,
+    sandbox: spec.sandbox,
+    guards,
+    // Unusable checks hold changes for review only in a run with user-written (`given`) tasks. Other runs are unattended.
+    ...(tasks.some((each) => each.spec.given) ? { unusable: unusable.map(({ check }) => check) } : {}),
+    installOnline: installsOnline(run, tasks, queue, task),
+    ...(mustCheckAlone(run, task)
+      ? { single: { parent: merged?.base ?? entry.onto, claims, altersChecks: altersChecks(task), ...asked } }
+      : {}),
+  };
+}
+
+/** Whether the dependencies of the tree that includes `task` may be fetched from the network. */
+export function installsOnline(
+  run: work.RunRecord,
+  tasks: readonly work.TaskRecord[],
+  queue: Queue,
+  task: work.TaskRecord,
+): boolean {
+  const attempt = queuedAttempt(task, task.landing!);
+  // An earlier task's permission covers the dependencies that it added, but not new ones.
+  const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
+  return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
+}
+
+/** Returns the task-specific checks of these tasks, without duplicates. As "guards" they must keep passing for later changes. */
+export function guardChecks(tasks: readonly work.TaskRecord[]): NonNullable<work.CheckPayload['guards']> {
+  const owners = new Map(tasks.flatMap(({ spec }) => spec.checks.map((command) => [command, spec.id] as const)));
+  return [...owners].map(([command, task]) => ({ task, command }));
+}
+
+/** Whether a landed task was permitted to install its dependencies from the network. */
+export function tipInstallsOnline(tasks: readonly work.TaskRecord[]): boolean {
+  return tasks.some(({ installOnline }) => installOnline === true);
+}
+
+/** Returns the commits of a batch with their final messages. All of them carry the check results of the batch's last commit. */
+export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayload['chain'] {
+  const { verdicts } = batch.at(-1)!;
+  return batch.map((task, at) => {
+    const entry = task.landing!;
+    const later = batch.length - 1 - at;
+    const evidence = later === 0 ? { ...completionEvidence(queuedAttempt(task, entry), entry.found), accepted: acceptedReviewReasons(task) } : NO_EVIDENCE;
+    const message = commitMessage(
+      { run: run.spec, task: task.spec, attempt: queuedAttempt(task, entry), merge: task.merge },
+      { verdicts, later, ...evidence },
+    );
+    return { task: task.spec.id, fence: entry.fence, commit: entry.commit, message };
+  });
+}
+
+/** The evidence of a commit that was checked only as part of a batch. */
+const NO_EVIDENCE = { verifiedBy: [], accepted: [] } as const;

@@ -1,0 +1,70 @@
+/**
+ * The rules for a follow-up task that merges another commit into the run's branch. Its first attempt is a plain git merge, which
+ * costs nothing. An agent starts only if there are conflicts, failing checks or a reply.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { clip } from '../../core/record-size.ts';
+
+/**
+ * Review reasons about tests. A merge is compared with the other commit, so its check also reports these for changes that the run
+ * has already landed.
+ */
+const ABOUT_TESTS: ReadonlySet<work.ReviewKind> = new Set(['removed-test', 'skipped-test', 'edited-test', 'suppression']);
+const TITLE_MAX = 500;
+const PATH_MAX = 300;
+
+export function hasMerge({ merge, merges = [] }: work.TaskRecord, id: string): boolean {
+  return merge?.id === id || merges.some((request) => request.id === id);
+}
+
+/** Derives the spec of the merge task from that of the original task. Its claims are computed later by `mergeClaims`. */
+export function mergeSpec(first: work.TaskSpec): work.TaskSpec {
+  return { ...first, title: clip(`Merge newer commits: ${first.title}`, TITLE_MAX), claims: [] };
+}
+
+/** Returns the paths that a merge may change: the union of the claims of the landed tasks. An empty list means any path. */
+export function mergeClaims(tasks: readonly work.TaskRecord[]): string[] {
+  const own = tasks.filter(({ state, merge }) => state === 'landed' && merge === undefined).map(({ spec }) => spec.claims);
+  return own.some((claims) => claims.length === 0) ? [] : [...new Set(own.flat())];
+}
+
+/** Whether the next attempt is a git merge without an agent. `hasPendingInput` is true if a person's reply or edits are waiting. */
+export function mergesAutomatically({ merge, attempts }: work.TaskRecord, hasPendingInput: boolean): boolean {
+  if (merge?.prepared === undefined) return merge !== undefined;
+  const last = attempts.at(-1);
+  return !hasPendingInput && merge.prepared.conflictsTotal === 0 && last?.automatic === true && last.failure === '';
+}
+
+/** Filters the review reasons from a merge's check, dropping those that concern changes which have already landed. */
+export function mergeReviewReasons(
+  tasks: Iterable<work.TaskRecord>,
+  reasons: readonly work.ReviewReason[],
+  altersChecks: boolean,
+): work.ReviewReason[] {
+  const accepted = [...tasks].flatMap((task) => task.accepted ?? []);
+  const isAccepted = ({ kind, detail }: work.ReviewReason): boolean =>
+    accepted.some((one) => one.kind === kind && one.detail === detail);
+  return reasons.filter((reason) => (altersChecks || !ABOUT_TESTS.has(reason.kind)) && !isAccepted(reason));
+}
+
+/** Returns the agent's instructions for a merge, or null if the task is not a merge that git has already attempted. */
+export function mergeText({ merge }: work.TaskRecord): string | null {
+  if (merge?.prepared === undefined) return null;
+  const { onto, conflicts, conflictsTotal } = merge.prepared;
+  const more = conflictsTotal - conflicts.length;
+  const instructions =
+    conflictsTotal === 0
+      ? ['Git found no conflict. Correct what fails now that both are combined.']
+      : [
+          'Resolve the conflicts in these files:',
+          ...conflicts.map((path) => `- ${JSON.stringify(clip(path, PATH_MAX))}`),
+          ...(more === 0 ? [] : [`- and ${more} more, which \`git diff --check\` lists`]),
+          `Lines after "<<<<<<< ${onto}" are the task's, and lines before ">>>>>>> ${merge.commit}" are the other commit's. Remove every marker.`,
+          'A listed file without markers is binary, or was deleted or renamed on one side: compare both commits with `git show`, and leave the right file.',
+        ];
+  return [
+    `The task itself is done, in commit ${onto}. Others have worked meanwhile, and their commit ${merge.commit} is now merged into your files.`,
+    ...instructions,
+    'Keep the intent of both sides, and change nothing else. Only edit files: do not run `git merge`, `git rebase` or `git reset`.',
+  ].join('\n');
+}

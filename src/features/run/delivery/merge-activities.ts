@@ -1,0 +1,82 @@
+/**
+ * Extends the activities `work.baseline` (initial checks) and `work.take` (collecting the agent's change) for a task that merges
+ * another commit.
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import type { Places } from '../../../runtime/embedded/index.ts';
+import type { WorkTable } from '../activity-options.ts';
+import { readCommit } from '../workspace/io/repository/commits.ts';
+import { runtimeGit } from '../workspace/io/repository/compose.ts';
+import { git, repositoryAt } from '../workspace/io/repository/git.ts';
+import { mergeCommits, startMerge } from '../workspace/io/repository/merge-commits.ts';
+import { changeRef } from '../workspace/io/repository/names.ts';
+import { keepRef } from '../workspace/io/repository/refs.ts';
+import { listTreeFiles } from '../workspace/io/repository/trees.ts';
+import { ONLY_COMMENTS } from '../verdict/core/completion.ts';
+import { boundedReasons } from '../verdict/core/review.ts';
+import { ConflictedText, type Side } from '../verdict/core/screening/resolutions.ts';
+
+const MARKED_MAX = 20;
+const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
+
+/**
+ * Prepares the merge, and takes the baseline on the other commit alone, so that its existing failures are not blamed on the task.
+ */
+export function mergingBaseline(places: Places, baseline: WorkTable['work.baseline']): WorkTable['work.baseline'] {
+  return async ({ merge, ...payload }, io) => {
+    if (merge === undefined) return baseline(payload, io);
+    const options = await runtimeGit(io, places, payload);
+    const started = await startMerge(io, options, payload.commit, merge.commit);
+    await keepRef(io, await repositoryAt(io, payload.repository), changeRef(payload.run, merge.task, merge.fence), started.start);
+    const { tree } = await readCommit(io, merge.commit, options);
+    return { ...(await baseline({ ...payload, commit: merge.commit, tree }, io)), merge: started };
+  };
+}
+
+/** Rejects a resolution that leaves conflict markers, and holds for review one that discards a side's changes. */
+export function resolutionTake(places: Places, take: WorkTable['work.take']): WorkTable['work.take'] {
+  return async (payload, io) => {
+    const { merge, spec } = payload;
+    if (merge === undefined) return take(payload, io);
+    const options = await runtimeGit(io, places, payload);
+    const labels = { ours: merge.onto, theirs: merge.commit };
+    const merged = await mergeCommits(io, options, labels.ours, labels.theirs);
+    const conflicts = new Set(merged.ok ? [] : merged.conflicts);
+    const conflictClaims = spec.claims.length === 0 ? [] : [...conflicts].map((path) => path.replaceAll(/[^\w/.-]/gu, '\\$&'));
+    const taken = await take({ ...payload, spec: { ...spec, claims: [...spec.claims, ...conflictClaims] } }, io);
+    if (taken === null) return null;
+
+    const filesAt = async (commit: string): Promise<Map<string, string>> =>
+      listTreeFiles(io, options, (await readCommit(io, commit, options)).tree);
+    const sides = { ours: await filesAt(labels.ours), theirs: await filesAt(labels.theirs) };
+    const [before, after] = [await listTreeFiles(io, options, merged.tree), await listTreeFiles(io, options, taken.tree)];
+    // Returns '' for a missing file or a submodule, which has no blob.
+    const readBlobText = async (id?: string): Promise<string> => (id ? (await git(io, ['cat-file', 'blob', id], options)).out : '');
+    const marked: work.Violation[] = [];
+    const dropped: work.ReviewReason[] = [];
+    for (const path of new Set([...conflicts, ...before.keys(), ...after.keys()])) {
+      const [id, isConflict] = [after.get(path), conflicts.has(path)];
+      if (!isConflict && id === before.get(path)) continue;
+      const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
+      const result = await readBlobText(id);
+      if (text.hasMarkers(result)) marked.push({ rule: 'conflict-markers', detail: path });
+      const takesWholeSide = (side: Side): boolean =>
+        id === sides[side].get(path) &&
+        sides.ours.get(path) !== sides.theirs.get(path) &&
+        !(text.hasConflicts && text.isResolvedAs(result, side));
+      const side = (['ours', 'theirs'] as const).find(takesWholeSide) ?? text.onlySide(result);
+      const [kept, lost] = side === 'ours' ? ['the run', merge.commit.slice(0, 9)] : [merge.commit.slice(0, 9), 'the run'];
+      if (side !== null)
+        dropped.push({ kind: 'incomplete', detail: `${path}: the merge keeps the version of ${kept} and drops that of ${lost}` });
+      else if (text.hasConflicts && id === undefined)
+        dropped.push({ kind: 'incomplete', detail: `${path}: the merge deletes it` });
+    }
+    // An unedited merge is an empty change, unless the conflicts have no markers. Leaving a binary or deleted file as it is can
+    // be a valid resolution.
+    if (taken.tree === merged.tree && (merged.ok || marked.length > 0))
+      return { ...taken, files: [], filesTotal: 0, violations: [UNCHANGED], review: [] };
+    const violations = [...marked.slice(0, MARKED_MAX), ...taken.violations.filter(({ rule }) => rule !== 'empty-change')];
+    const review = (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS));
+    return { ...taken, violations, review: [...boundedReasons(dropped), ...review] };
+  };
+}

@@ -1,0 +1,101 @@
+/**
+ * Extends the activities `work.compose` and `work.baseline` for a run that regenerates derived files. The `regenerate` command's
+ * output becomes part of the composed commit, so the checks cover it and no second commit is needed after landing.
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import type { ActivityFunction, ActivityIo, PureThread } from '../../../runtime/embedded/index.ts';
+import { composeActivity } from '../workspace/io/index.ts';
+import { readCommit } from '../workspace/io/repository/commits.ts';
+import { commitTree, mergeTrees, runtimeGit } from '../workspace/io/repository/compose.ts';
+import { resolveConflicts } from '../workspace/io/repository/resolve-conflicts.ts';
+import { matchesAny } from '../workspace/io/repository/take.ts';
+import { listTreeFiles } from '../workspace/io/repository/trees.ts';
+import { generate, type Generated, type GeneratorDependencies } from './generator.ts';
+import { screenOutput } from '../verdict/screened-output.ts';
+
+type Baseline = ActivityFunction<work.BaselinePayload, work.BaselineResult>;
+type Compose = ActivityFunction<work.ComposePayload, work.ComposeResult>;
+type Dependencies = GeneratorDependencies & { readonly pure: PureThread };
+type Settings = NonNullable<work.ComposePayload['regenerate']>;
+
+const FILES_LISTED = 20;
+const CAUSE_MAX = 450;
+
+export function regenerating(deps: Dependencies, baseline: Baseline): { readonly baseline: Baseline; readonly compose: Compose } {
+  const plain = composeActivity(deps);
+  return {
+    compose: (payload, io) =>
+      payload.regenerate === undefined ? plain(payload, io) : compose(deps, payload, payload.regenerate, io),
+    // Run the command in the baseline, so that a broken one is found before any money is spent on agents.
+    baseline: async (payload, io) => {
+      const measured = await baseline(payload, io);
+      if (payload.regenerate === undefined) return measured;
+      const generated = await generate(deps, { ...payload, ...payload.regenerate }, io);
+      if (generated.ok) return measured;
+      const unusable = {
+        check: 'regenerate',
+        cause: generated.cause,
+        remedy: 'Correct regenerate: in skein.yaml, or add (allow: unusable-check) to a task that repairs its command',
+      };
+      return { ...measured, unusable: [...(measured.unusable ?? []), unusable] };
+    },
+  };
+}
+
+async function compose(
+  deps: Dependencies,
+  payload: work.ComposePayload,
+  settings: Settings,
+  io: ActivityIo,
+): Promise<work.ComposeResult> {
+  const gitOptions = await runtimeGit(io, deps.places, payload);
+  const run = (tree: string): Promise<Generated> => generate(deps, { ...payload, ...settings, tree }, io);
+  const onto = (await readCommit(io, payload.onto, gitOptions)).tree;
+  const merged = await mergeTrees(io, gitOptions, payload);
+  const conflicts = merged.ok ? [] : merged.conflicts;
+  const resolved = (side: 'ours' | 'theirs'): Promise<string | null> =>
+    resolveConflicts(io, gitOptions, { ...payload, tree: merged.tree, conflicts }, side);
+  if (!conflicts.every(matchesAny(settings.paths))) return { ok: false, conflicts };
+  const tree = merged.ok ? merged.tree : await resolved('ours');
+  if (tree === null || (merged.ok && tree === onto && payload.merge === undefined)) return { ok: false, conflicts };
+
+  const generated = await run(tree);
+  if (!merged.ok && !(await overwritesConflicts(generated, tree, await resolved('theirs'), run))) return { ok: false, conflicts };
+  if (!generated.ok) {
+    const failed = {
+      cause: generated.cause.slice(0, CAUSE_MAX).replace(/\p{Cs}$/u, ''),
+      output: generated.output,
+      byChange: generated.started && (await run(onto)).ok,
+    };
+    const composed = await commitTree(io, deps.places, payload, tree);
+    return composed.ok ? { ...composed, regeneration: { files: [], filesTotal: 0, failed } } : composed;
+  }
+  const composed = await commitTree(io, deps.places, payload, generated.tree);
+  if (!composed.ok) return { ...composed, undone: tree !== onto };
+  if (generated.tree === tree) return composed;
+  const [before, after] = await Promise.all([listTreeFiles(io, gitOptions, tree), listTreeFiles(io, gitOptions, generated.tree)]);
+  const files = [...new Set([...before.keys(), ...after.keys()])].filter((path) => before.get(path) !== after.get(path));
+  const { repository, screening } = payload;
+  const screened =
+    screening && (await screenOutput(deps.pure, { ...screening, repository, before: tree, after: generated.tree }, gitOptions, io));
+  return { ...composed, regeneration: { files: files.slice(0, FILES_LISTED), filesTotal: files.length, ...screened } };
+}
+
+/**
+ * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. A file may be only partly
+ * generated, like a README with a table of contents, and a conflict in its hand-written part is real.
+ */
+async function overwritesConflicts(
+  generated: Generated,
+  ours: string,
+  theirs: string | null,
+  run: (tree: string) => Promise<Generated>,
+): Promise<boolean> {
+  if (!generated.ok || theirs === null) return false;
+  const other = await run(theirs);
+  if (!other.ok || other.tree === generated.tree) return other.ok;
+  // If the output is not reproducible, for example because of a timestamp, the difference proves nothing and the conflict is
+  // accepted.
+  const again = await run(ours);
+  return again.ok && again.tree !== generated.tree;
+}

@@ -1,0 +1,157 @@
+/**
+ * Rebuilds the records of a run from its ledger, and from the journaled activity outcomes whose hashes are in the ledger. This
+ * allows forking a session that an earlier version recorded, whose records a replay cannot confirm. A change that had not landed
+ * becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked as usual.
+ */
+import { canonicalJson } from '../../../core/kernel/index.ts';
+import { work } from '../../../core/contracts/index.ts';
+import type { StoredWrite } from '../../../core/ports/index.ts';
+import { decodeLedgerHeader } from '../../../core/protocol/index.ts';
+import { hasSecret, newAttempt, newProbe, newRun, newTask, trimProbeResult, withAttempt } from '../core/index.ts';
+import { parseEntryBody, hashOfOutcome, type Logs } from './run-logs.ts';
+import type { RunView } from '../types.ts';
+
+const FILES_IN_RECORD = 50;
+
+/**
+ * Returns the rebuilt records, or null for a fork, whose ledger lacks its earlier history. It uses only those parts of `view`
+ * that `unfounded` verifies against the ledger.
+ */
+export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
+  const outcomes = new Map<string, unknown>();
+  for (const { input } of sessions.flatMap(({ commits }) => commits.flatMap(({ inputs }) => inputs)))
+    if (input.kind === 'activity' && input.outcome.status === 'done')
+      outcomes.set(hashOfOutcome(input.outcome), input.outcome.value);
+  const state = new RunRebuilder(view);
+  for (const entry of entries) {
+    const { kind, time } = decodeLedgerHeader(entry.header)!;
+    const body = parseEntryBody(entry) as Body;
+    if (kind === 'config' && body.forked !== undefined) return null;
+    if (kind === 'activity.outcome') state.onOutcome(body.key, outcomes.get(body.outcome));
+    else state.onEntry(kind, body, time);
+  }
+  return state.records();
+}
+
+/** The fields of all kinds of ledger entry. Each kind has only some of them. */
+type Body = Readonly<{
+  forked?: string;
+  tasks?: number | readonly string[];
+  key: string;
+  outcome: string;
+  task?: string;
+  probe?: string;
+  fence: number;
+  agent: string;
+  cost: number | null;
+  declared: number | null;
+  durationMs: number;
+  refused?: readonly work.Violation['rule'][];
+  landed: string;
+  checkedAs: string | null;
+  verifiedBy?: readonly string[];
+  newTests?: readonly string[];
+  accepted?: readonly work.ReviewReason[];
+}>;
+
+class RunRebuilder {
+  readonly #view: RunView;
+  readonly #tasks = new Map<string, work.TaskRecord>();
+  readonly #probes: Map<string, work.ProbeRecord>;
+  /** The latest result of each activity, by its key. */
+  readonly #results = new Map<string, unknown>();
+  /** Maps each landed commit to its task. */
+  readonly #owners = new Map<string, string>();
+  #tip: string;
+  #times: { readonly first: number; readonly last: number } | null = null;
+
+  constructor(view: RunView) {
+    const { base, probes, sandbox } = view.run.spec;
+    this.#view = view;
+    this.#tip = base;
+    this.#probes = new Map(probes.map((spec, order) => [spec.name, newProbe(spec, order, sandbox)]));
+  }
+
+  onOutcome(key: string, value: unknown): void {
+    if (value === undefined || value === null) return;
+    this.#results.set(key, value);
+    const task = key.startsWith('take/') ? this.#tasks.get(key.slice('take/'.length)) : undefined;
+    if (task === undefined) return;
+    const { commit, patch, files, filesTotal, violations } = value as work.TakeResult;
+    if (filesTotal > 0 && !hasSecret(violations))
+      this.#amend(task, task.fence, { change: commit, patch, files: files.slice(0, FILES_IN_RECORD), filesTotal });
+  }
+
+  onEntry(kind: string, body: Body, time: number): void {
+    this.#times = { first: this.#times?.first ?? time, last: time };
+    const { tasks = [], fence, agent } = body;
+    const named = ({ spec, order }: work.TaskRecord): boolean =>
+      typeof tasks === 'number' ? order < tasks : tasks.includes(spec.id);
+    if (body.tasks !== undefined)
+      for (const { spec } of this.#view.tasks.filter(named)) this.#tasks.set(spec.id, newTask(spec, this.#tasks.size));
+    if (kind === 'decision' && body.probe !== undefined) {
+      const result = this.#results.get(`probe/${body.probe}`) as work.ProbeResult | undefined;
+      const done = { state: 'done', fence, endedAt: time, result: result === undefined ? null : trimProbeResult(result) } as const;
+      this.#probes.set(body.probe, { ...this.#probes.get(body.probe)!, ...done, tasks: tasks as readonly string[] });
+    }
+    const task = this.#tasks.get(body.task ?? '');
+    if (task === undefined) return;
+    if (kind === 'cost') {
+      const begun = newAttempt({ fence, agent, base: this.#tip, tier: 1, budget: null }, time - body.durationMs);
+      const ended = {
+        outcome: 'interrupted',
+        endedAt: time,
+        cost: body.cost ?? body.declared,
+        durationMs: body.durationMs,
+      } as const;
+      this.#tasks.set(task.spec.id, { ...task, fence, attempts: [...task.attempts, { ...begun, ...ended }] });
+    } else if (kind === 'decision' && body.refused !== undefined) {
+      const violations = body.refused.map((rule) => ({ rule, detail: `see run ${this.#view.run.spec.run}` }));
+      this.#amend(task, fence, { outcome: violations.length > 0 ? 'refused' : 'agent-failed', violations });
+    } else if (kind === 'effect') {
+      const { landed: commit, checkedAs, verifiedBy = [], newTests = [], accepted = [] } = body;
+      this.#amend({ ...task, state: 'landed', commit, checkedAs, verifiedBy, newTests, accepted }, fence, { outcome: 'landed' });
+      this.#owners.set(commit, task.spec.id);
+      this.#tip = commit;
+    }
+  }
+
+  records(): readonly StoredWrite[] {
+    const { spec, landed, spent, unknownCosts, used = {} } = this.#view.run;
+    const measured = this.#results.get('baseline') as work.BaselineResult | undefined;
+    const run: work.RunRecord = {
+      ...newRun(spec, this.#times!.first),
+      phase: 'stopped',
+      reason: 'killed',
+      endedAt: this.#times!.last,
+      tip: this.#tip,
+      baseline: measured === undefined ? null : { ...measured, red: [] },
+      landed,
+      spent,
+      unknownCosts,
+      used,
+    };
+    return [
+      stored('run', spec.run, run),
+      ...[...this.#tasks].map(([id, task]) => stored('task', id, this.#finished(task))),
+      ...[...this.#probes].map(([name, probe]) => stored('probe', name, probe)),
+    ];
+  }
+
+  #finished(task: work.TaskRecord): work.TaskRecord {
+    const check = this.#results.get(`check/${this.#owners.get(task.checkedAs ?? '')}`) as work.CheckResult | undefined;
+    if (task.state === 'landed') return { ...task, verdicts: check?.verdicts ?? [] };
+    const last = task.attempts.at(-1);
+    const continues = last?.outcome === 'interrupted' && last.change !== null && task.spec.rivals.length === 0;
+    return continues ? withAttempt(task, { ...last, resumable: true }) : task;
+  }
+
+  #amend(task: work.TaskRecord, fence: number, fields: Partial<work.AttemptRecord>): void {
+    const attempts = task.attempts.map((attempt) => (attempt.fence === fence ? { ...attempt, ...fields } : attempt));
+    this.#tasks.set(task.spec.id, { ...task, attempts });
+  }
+}
+
+function stored(table: string, key: string, record: object): StoredWrite {
+  return { room: work.WORK_ROOM, table, key, version: 1, value: canonicalJson(record) };
+}

@@ -1,0 +1,90 @@
+/**
+ * Divides the credit for a run's landed work among its agents, by Shapley value. An item is something that a change closes
+ * (fixes): a diagnostic, a finding or a test. Each item is shared evenly by the agents whose valid changes for a landed task
+ * close it. The game theory is in `core/structures`.
+ */
+import type { RunView } from '../../types.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { seededRandom } from '../../../../core/kernel/index.ts';
+import { coverageShares, shapleyValues, type Worth } from '../../../../core/structures/credit.ts';
+
+export interface Credit {
+  /** The number of distinct items that the landed changes closed. The shares sum to it. */
+  readonly items: number;
+  /** The number of closed items that were only counted and not listed, and are therefore in no agent's share. */
+  readonly unlisted: number;
+  /** Largest first. An agent that tried but closed nothing has a share of 0. */
+  readonly shares: readonly { readonly agent: string; readonly share: number }[];
+}
+
+/** The outcomes of valid changes: vetted and not rejected, even if a competing agent's change landed instead. */
+const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
+/** The part of a task's value that a coalition of agents earns only to the extent that it also did the task's prerequisites. */
+const DEPENDENT_PART = 0.25;
+
+/** Returns the Shapley shares of a landed task, among its own agents and those of its landed `prerequisites`. They sum to 1. */
+export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
+  const items = [task, ...prerequisites].map(agentsByItem);
+  const agents = [...new Set(items.flat(2))];
+  const [own, ...needed] = items.map((closers): Worth => {
+    const alike = Map.groupBy(
+      closers.map((names) => names.map((name) => agents.indexOf(name))),
+      String,
+    );
+    const groups = [...alike.values()].map((same) => ({ players: same[0]!, count: same.length }));
+    return (isMember) =>
+      groups.reduce((sum, { players, count }) => sum + (players.some((i) => isMember[i] === 1) ? count : 0), 0) / closers.length;
+  });
+  const worth: Worth = (isMember) =>
+    own!(isMember) * (1 - DEPENDENT_PART + needed.reduce((part, done) => part && part * done(isMember), DEPENDENT_PART));
+  // Seed the sampling with the task id, so that every read gives the same score.
+  const values = shapleyValues(agents.length, worth, seededRandom(task.spec.id));
+  return agents.map((agent, i) => ({ agent, share: values[i]! })).filter(({ share }) => share > 0);
+}
+
+export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
+  const agents = new Map<string, number>();
+  const items = new Map<string, number>();
+  const player: number[] = [];
+  const item: number[] = [];
+  let unlisted = 0;
+  const indexFor = (known: Map<string, number>, name: string): number => {
+    const number = known.get(name) ?? known.size;
+    known.set(name, number);
+    return number;
+  };
+  for (const task of tasks) {
+    const landed = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
+    const closed = new Set(landed?.vet?.closed ?? []);
+    unlisted += landed?.vet?.more ?? 0;
+    for (const attempt of task.attempts) {
+      const agent = indexFor(agents, attempt.agent);
+      if (!VALID_OUTCOMES.has(attempt.outcome) || attempt.vet === null) continue;
+      for (const name of attempt.vet.closed) {
+        if (!closed.has(name)) continue;
+        player.push(agent);
+        item.push(indexFor(items, name));
+      }
+    }
+  }
+  const shares = coverageShares({ players: agents.size, items: items.size, player, item });
+  return {
+    items: items.size,
+    unlisted,
+    shares: [...agents.keys()]
+      .map((agent, at) => ({ agent, share: shares[at]! }))
+      .toSorted((a, b) => b.share - a.share || (a.agent < b.agent ? -1 : 1)),
+  };
+}
+
+/**
+ * Returns, for each item of a landed task, the agents that closed it. A task that lists no items counts as one, closed by the
+ * landed change.
+ */
+function agentsByItem({ attempts }: work.TaskRecord): string[][] {
+  const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
+  const closers = new Map(landed.vet?.closed.map((item): [string, string[]] => [item, []]));
+  for (const { agent, outcome, vet } of attempts)
+    if (VALID_OUTCOMES.has(outcome)) for (const item of vet?.closed ?? []) closers.get(item)?.push(agent);
+  return closers.size === 0 ? [[landed.agent]] : [...closers.values()];
+}

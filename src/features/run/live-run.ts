@@ -1,0 +1,430 @@
+/**
+ * Opens a run in this process, as a new or a resumed one: its host, its process supervisor and its control socket. When the run
+ * ends, everything that it started is closed, and its store has all that a resume needs.
+ */
+import { mkdir } from 'node:fs/promises';
+import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import { work } from '../../core/contracts/index.ts';
+import type { Contract } from '../../core/protocol/index.ts';
+import {
+  type ActivityFunction,
+  type ActivityIo,
+  type ActivityTable,
+  type ControlServer,
+  connectSupervisor,
+  clearDeadHost,
+  direct,
+  type Exec,
+  fileBlobs,
+  HaltRegister,
+  Metrics,
+  ownIdentity,
+  type Places,
+  repositoryPlaces,
+  serveHealth,
+  serveHost,
+  type SupervisorClient,
+} from '../../runtime/embedded/index.ts';
+import { fingerprint, ordinaryChanges } from './workspace/io/index.ts';
+import { Meter, ConcurrentRuns } from './agents/io/index.ts';
+import { createServices, type Services } from './goals/io/index.ts';
+import { openCheckoutPool } from './workspace/io/repository/checkout-pool.ts';
+import { removeInBackground } from './workspace/io/repository/remove-tree.ts';
+import { join } from 'node:path';
+import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
+import { goalServiceExec } from './goals/engine/goal-programs.ts';
+import { createPureThread, type WorkTable, createWorkActivities } from './activities.ts';
+import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
+import { openHome } from '../../platform/halt/halts.ts';
+import { agentScopes } from './agents/core/halted-agents.ts';
+import { withRemoteAgents } from './agents/remote/placement.ts';
+import type { Machines } from './agents/remote/remote-workers.ts';
+import { CannotStart } from '../../platform/open-host.ts';
+import { hasValidSignature, type SignedCommand } from './delivery/signed-commands.ts';
+import { reviewerActivity } from './verdict/reviewer.ts';
+import { WorkHost } from './work-host.ts';
+import { SharedMemory } from './agents/context/shared-memory.ts';
+import { PassedSecrets } from './workspace/passed-secrets.ts';
+import { RunWatch } from './monitoring.ts';
+
+/**
+ * The sampling interval for event loop lag. Sampling every millisecond would use 2% of a core for days, and this uses a third of
+ * that.
+ */
+const LAG_SAMPLE_MS = 5;
+
+/** The control commands that must be signed with the run's key, and the message that each sends to the run's actor. */
+const SIGNED_INTENTS: Readonly<Record<SignedCommand, Contract>> = {
+  review: work.ReviewIntent,
+  'add-task': work.AddTaskIntent,
+  'cancel-task': work.CancelTaskIntent,
+  delivery: work.DeliveryIntent,
+  outward: work.OutwardIntent,
+  reply: work.ReplyIntent,
+};
+
+/**
+ * Why the run is opened: to start it, to resume it with new limits, or to record a review decision, a delivery to a branch or an
+ * external (`outward`) action such as a push.
+ */
+export type OpenReason =
+  | { readonly kind: 'start'; readonly spec: work.RunSpec }
+  | ({ readonly kind: 'resume' } & Omit<work.Resume, 'run'>)
+  | { readonly kind: 'review'; readonly review: work.Review }
+  | { readonly kind: 'delivery'; readonly delivery: work.Delivery }
+  | { readonly kind: 'outward'; readonly outward: work.Outward };
+
+export interface LiveOptions {
+  readonly repository: string;
+  readonly run: string;
+  readonly beginning: OpenReason;
+  readonly passEnv: readonly string[];
+  readonly access: work.Access | undefined;
+  readonly agents: readonly work.AgentSpec[];
+  readonly limits: work.Limits;
+  /** What each agent used in earlier sessions. */
+  readonly used: Readonly<Record<string, work.Used>>;
+  /** The halt scopes that apply to the run, in addition to `run/<number>`. */
+  readonly scopes: readonly string[];
+  /** If true, every input is journaled, regardless of its contract's setting. */
+  readonly record?: boolean;
+  /** The port on 127.0.0.1 for metrics and health checks. 0 picks a free port, and null or undefined disables the server. */
+  readonly listen?: number | null;
+  /** Remote workers for the run, which are closed with it. */
+  readonly machines?: Machines | null;
+  /** A memory to use instead of the repository's. */
+  readonly memory?: AgentMemory | undefined;
+}
+
+/** Opens the run. Rejects with `RunIsLive` or a `busy` `StoreError` if another process has it open. */
+export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
+  const { repository, run } = options;
+  const places = repositoryPlaces(repository);
+  if (!clearDeadHost(places.hostFile(run))) throw new RunIsLive(run);
+  await mkdir(places.runDirectory(run), { recursive: true });
+  await mkdir(places.workspaces(run), { recursive: true });
+  const initialFingerprint = fingerprint({ exec: direct }, repository);
+  initialFingerprint.catch(() => {}); // awaited below, where a failure triggers the cleanup
+  const closers: (() => Promise<unknown>)[] = [];
+  const closeAll = async (): Promise<void> => {
+    for (const close of closers.splice(0).toReversed()) await close();
+  };
+  const metrics = new Metrics();
+  const { machines = null } = options;
+  if (machines !== null) closers.push(() => machines.close());
+  const connected = Promise.withResolvers<SupervisorClient>();
+  connected.promise.catch(() => {}); // only activities await it, and none run if connecting fails
+  const lag = monitorEventLoopDelay({ resolution: LAG_SAMPLE_MS });
+  lag.enable();
+  closers.push(async () => lag.disable());
+  try {
+    // Read the halts before anything starts, so that a halt issued while no host was running still applies.
+    const halts = new HaltRegister({ path: places.haltRecord });
+    closers.push(async () => halts.close());
+    const scopes = [`run/${run}`, ...options.scopes];
+    const meter = new Meter(run, options.limits, options.used);
+    const neighbours = new ConcurrentRuns();
+    closers.push(async () => neighbours.leave());
+    const { agentsMax, agentsShared = false } = options.limits;
+    const staged = new StagedAgents({
+      register: halts,
+      scope: `run/${run}`,
+      scopes: ['global', ...scopes],
+      full: agentsMax,
+      cancelsOnHalt: true,
+      places: () => Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
+      operator: () => openHome(places),
+      durations: () => successfulDurations(requireView(host)),
+    });
+    /** A process that is killed because the run's shared memory limit was reached is retried with lower concurrency. */
+    const exec: Exec = async (argv, execOptions) => {
+      const accounts = [...(execOptions.accounts ?? []), meter.account];
+      const result = await (await connected.promise).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
+      if (result.over !== undefined && result.retryable === true) meter.reduceConcurrency();
+      return result;
+    };
+    const pure = createPureThread();
+    closers.push(() => pure.close());
+    const blobs = fileBlobs(places.blobs(run));
+    const listeners = new Set<(news: RunNews) => void>();
+    const emitNews = (news: RunNews): void => {
+      for (const listener of listeners) listener(news);
+    };
+    let started: Services | null = null;
+    const getServices = (): Services => {
+      if (started === null) {
+        const { spec } = requireView(host).run;
+        const inside = goalServiceExec(exec, repository, places, run);
+        started = createServices({ repository, run, specs: spec.services, sandbox: spec.sandbox, exec: inside, env: process.env });
+      }
+      return started;
+    };
+    const onUsage = ({ task, fence, role }: work.AgentPayload, usage: work.AgentUsage): Promise<void> => {
+      const { cost, tokens, session, isEstimate } = usage;
+      const estimateField = isEstimate === true ? { isEstimate } : {};
+      const reported = { run, task: task.id, fence, reviewer: role === 'reviewer', cost, tokens, session, ...estimateField };
+      // A lost report is harmless: the previous one still applies, and the agent's result has the final figures.
+      return host.send(work.UsageIntent, reported).catch(() => undefined);
+    };
+    const onWait = (wait: work.Wait): Promise<void> => host.send(work.WaitIntent, wait);
+    const secrets = new PassedSecrets(options.passEnv, options.agents);
+    const memory = new SharedMemory({
+      places,
+      repository,
+      run,
+      view: () => host.view(),
+      mask: (text) => secrets.mask(text),
+      supplied: options.memory,
+    });
+    const askMemory = memory.answer.bind(memory);
+    const local = createWorkActivities({
+      places,
+      passEnv: options.passEnv,
+      pure,
+      services: getServices,
+      say: emitNews,
+      meter,
+      access: options.access,
+      agents: options.agents,
+      onUsage,
+      askMemory,
+    });
+    const host: WorkHost = new WorkHost({
+      places,
+      repository,
+      run,
+      table: gateActivities(
+        connected.promise,
+        repository,
+        withRemoteAgents(local, machines, { halts, scopes, limits: options.limits, onUsage, askMemory, onWait, staged }, (table) =>
+          withAgentSlots(table, staged, onWait),
+        ),
+        memory.withObjections(reviewerActivity(local)),
+      ),
+      atOnce: { 'work.check': options.limits.checksMax, 'work.agent': agentsMax + (options.limits.agentsElsewhere ?? 0) },
+      halts,
+      scopes,
+      exec,
+      blobs,
+      pure,
+      record: options.record === true,
+      telemetry: metrics,
+    });
+    // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
+    // kill that process's agents.
+    await host.open();
+    closers.unshift(() => memory.close()); // closed after the agents have ended
+    closers.push(() => host.close());
+    host.onChange((view) => memory.onChange(view));
+    const record = join(places.workspaces(run), 'processes.jsonl');
+    const supervisor = await orCannotStart(
+      connectSupervisor({
+        run,
+        record,
+        onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
+        // The supervisor watches the halts itself. If it is killed, it is restarted as long as this process lives.
+        halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
+        onHalt: (why) => {
+          host.halt(why);
+          void host.send(work.KillIntent, { run, why: why.slice(0, 500) }).catch(() => {}); // the run has already ended
+        },
+      }),
+    );
+    // Close the supervisor and services after the host, which cancels the running activities.
+    closers.splice(
+      -1,
+      0,
+      () => supervisor.close(),
+      async () => started?.close(),
+    );
+    closers.unshift(await openCheckoutPool(places, run)); // closed last
+    connected.resolve(supervisor);
+    metrics.gauges(() => [['skein_host_loop_lag_p99_ms', lagP99(lag)]]);
+    const watch = new RunWatch({ metrics, view: () => host.view(), halted: () => host.halted });
+    const port = options.listen ?? null;
+    const health =
+      port === null
+        ? null
+        : await orCannotStart(
+            serveHealth(
+              port,
+              () => watch.text(),
+              () => watch.readiness(),
+            ),
+          );
+    if (health !== null) closers.push(() => health.close());
+    const serving: Promise<ControlServer> = serveHost(places.hostFile(run), async (request) => {
+      switch (request.verb) {
+        case 'ping':
+          return { ok: true };
+        case 'status':
+          return {
+            ok: true,
+            view: host.view(),
+            asOf: Date.now(),
+            processes: await listProcesses(supervisor),
+            lagP99Ms: lagP99(lag),
+            counters: metrics.sums(),
+          };
+        case 'metrics':
+          return { ok: true, text: watch.text(), readiness: watch.readiness() };
+        case 'drain':
+          await host.send(work.DrainIntent, { run });
+          return { ok: true };
+        case 'kill':
+          await host.send(work.KillIntent, { run });
+          return { ok: true };
+        case 'review':
+        case 'add-task':
+        case 'cancel-task':
+        case 'reply':
+        case 'outward':
+        case 'delivery': {
+          const data = { ...(request[request.verb] as object), run };
+          if (!(await hasValidSignature(places, request.verb, data, request['proof'])))
+            return { ok: false, detail: "the decision was not made with this run's key" };
+          if (request.verb === 'review') await memory.beforeReview(data as work.Review);
+          await host.send(SIGNED_INTENTS[request.verb], data);
+          if (request.verb === 'review') void memory.learn();
+          return { ok: true };
+        }
+        default:
+          return {
+            ok: false,
+            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill, ${Object.keys(SIGNED_INTENTS).join(', ')}`,
+          };
+      }
+    });
+    const control = await orCannotStart(serving);
+    closers.push(() => control.close());
+    const { beginning } = options;
+    if (beginning.kind === 'review') await memory.beforeReview(beginning.review);
+    if (beginning.kind === 'start') await host.send(work.RunIntent, beginning.spec);
+    else if (beginning.kind === 'review') await host.send(work.ReviewIntent, beginning.review);
+    else if (beginning.kind === 'delivery') await host.send(work.DeliveryIntent, beginning.delivery);
+    else if (beginning.kind === 'outward') await host.send(work.OutwardIntent, beginning.outward);
+    else {
+      const { kind: _kind, ...resume } = beginning;
+      await host.send(work.ResumeIntent, { run, ...resume });
+    }
+    // Watch the halts only after the opening message, so that a halt issued in the meantime overrides it.
+    const watching = watchRun(places.haltRecord, run, scopes, {
+      drain: (why) => host.send(work.DrainIntent, { run, why }),
+      kill: (why) => host.send(work.KillIntent, { run, why }),
+      hold: (held) => host.send(work.HoldIntent, { run, scopes: held }),
+    });
+    closers.push(() => watching.close());
+    host.awaitSettled();
+    const before = await initialFingerprint;
+    const ended = finish(host, places, run, closeAll).then((view) => memory.addTo(view));
+    const ignoreFailure = (sending: Promise<void>): void => void sending.catch(() => {}); // the run ended before it received the message
+    return {
+      run,
+      address: health?.address ?? null,
+      view: () => requireView(host),
+      onChange: (listener) => host.onChange(listener),
+      onNews: (listener) => {
+        listeners.add(listener);
+        return () => listeners.delete(listener);
+      },
+      meanwhile: async () => ordinaryChanges(before, await fingerprint({ exec: direct }, repository)),
+      drain: () => ignoreFailure(host.send(work.DrainIntent, { run })),
+      kill: () => ignoreFailure(host.send(work.KillIntent, { run })),
+      ended,
+    };
+  } catch (error) {
+    connected.reject(error instanceof Error ? error : new Error(String(error)));
+    await closeAll();
+    throw error;
+  }
+}
+
+/**
+ * Delays all activities until `ready`. Those that a crash interrupted are rerun at once, and must not touch files before the
+ * process supervisor has killed their leftover processes.
+ *
+ * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
+ * stored.
+ */
+function gateActivities(ready: Promise<unknown>, repository: string, table: WorkTable, review: ActivityTable[string]): ActivityTable {
+  const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
+    const perform = run as ActivityFunction<unknown, unknown>;
+    return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform({ ...(payload as object), repository }, io))];
+  });
+  return Object.fromEntries(gated) as ActivityTable;
+}
+
+/** Wraps the agent activity so that each agent waits for a free slot. `reportWait` reports the wait to the run's actor. */
+function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wait: work.Wait) => Promise<void>): WorkTable {
+  const agent = table['work.agent'];
+  // Whether the agent ended successfully. Null if it was stopped by a shared limit, which shows neither success nor failure.
+  const succeeded = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
+    over !== undefined && over.scope !== 'attempt' ? null : ended === 'exit' && exitCode === 0;
+  return {
+    ...table,
+    'work.agent': (payload, io) => {
+      const { run, task, fence } = payload;
+      const wait = (why: string): Promise<void> => reportWait({ run, task: task.id, fence, why });
+      return staged.runWhenAdmitted(agentScopes(payload.agent), io.signal, () => agent(payload, io), succeeded, wait);
+    },
+  };
+}
+
+/** Returns the 99th percentile of event loop lag in milliseconds. */
+function lagP99(lag: IntervalHistogram): number {
+  return Math.max(0, Math.round(lag.percentile(99) / 1e6) - LAG_SAMPLE_MS);
+}
+
+/** Returns the durations of the attempts that did not fail. */
+function successfulDurations({ tasks }: RunView): readonly number[] {
+  return tasks.flatMap(({ attempts }) =>
+    attempts.flatMap(({ durationMs, failure }) => (failure === '' ? (durationMs ?? []) : [])),
+  );
+}
+
+export class RunIsLive extends Error {
+  override readonly name = 'RunIsLive';
+
+  constructor(run: string) {
+    super(`run ${run} is already running in another process`);
+  }
+}
+
+async function orCannotStart<T>(starting: Promise<T>): Promise<T> {
+  try {
+    return await starting;
+  } catch (cause) {
+    throw new CannotStart((cause as Error).message, { cause });
+  }
+}
+
+async function finish(host: WorkHost, places: Places, run: string, closeAll: () => Promise<void>): Promise<RunView> {
+  try {
+    const view = await host.settled;
+    await closeAll();
+    // Remove the clones only if the run has finished. A stopped run resumes in them.
+    if (view.run.phase === 'finished') await removeInBackground(places.workspaces(run), places.trash);
+    return view;
+  } catch (error) {
+    await closeAll();
+    throw error;
+  }
+}
+
+function requireView(host: WorkHost): RunView {
+  const view = host.view();
+  if (view === null) throw new Error('the run has not started');
+  return view;
+}
+
+async function listProcesses(supervisor: SupervisorClient): Promise<LiveProcess[]> {
+  const { processes } = await supervisor.status();
+  const now = Date.now();
+  return processes.map(({ label, pid, command, runningMs, rssBytes }) => ({
+    task: label,
+    pid,
+    command,
+    startedAt: now - runningMs,
+    memoryBytes: rssBytes,
+  }));
+}

@@ -1,0 +1,116 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
+import { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, budgetUseByRun } from './daily-budget.ts';
+import type { RunView } from '../types.ts';
+
+const HOUR = 3_600_000;
+const USD = 1e6;
+let path = '';
+beforeEach(() => (path = join(mkdtempSync(join(tmpdir(), 'skein-money-')), 'money.db')));
+afterEach(() => rmSync(join(path, '..'), { recursive: true }));
+
+/** A run with these attempts, `hours` ago each. */
+function view(costMax: number | null, ...attempts: readonly { cost: number; hours: number }[]): RunView {
+  const ended = attempts.map(({ cost, hours }) => ({ cost: cost * USD, endedAt: Date.now() - hours * HOUR }));
+  const spent = ended.reduce((sum, { cost }) => sum + cost, 0);
+  const limits = { costMax: costMax === null ? null : costMax * USD, all: { cost: 20 * USD } };
+  return {
+    run: {
+      spent,
+      endedAt: Math.max(0, ...ended.map(({ endedAt }) => endedAt)),
+      sittings: 1,
+      spec: { agents: [{ attemptPrice: null }], limits },
+    },
+    tasks: [{ attempts: ended }],
+  } as unknown as RunView;
+}
+
+async function share(run: string, amount: number | null, max: number, runs: Awaited<ReturnType<DailyBudgetStore['runs']>> = []) {
+  const wanted = { run, amount: amount === null ? null : amount * USD, least: 1 };
+  const got = await reserveDailyBudget({ path, runs: async () => runs }, wanted, max * USD);
+  return got.ok ? got.value / USD : got.problem;
+}
+
+it('leaves a run what others have neither used within 24 hours nor may still use', async () => {
+  const runs = [
+    { run: '1', view: view(9, { cost: 3, hours: 25 }, { cost: 2, hours: 1 }), isLive: false },
+    { run: '2', view: view(5, { cost: 1, hours: 2 }), isLive: true },
+  ];
+  expect(await share('3', null, 10, runs)).toBe(10 - 2 - 5);
+  expect(await share('4', 1, 10, runs)).toMatchObject({
+    kind: 'policy',
+    what: 'the daily budget of 10.00 USD is spent or reserved',
+    details: [
+      'run 1 has spent 2.00 USD',
+      'run 2 has spent 1.00 USD, and has reserved 4.00 USD more',
+      'run 3 has spent 0.00 USD, and has reserved 3.00 USD more',
+    ],
+  });
+});
+
+it.each([
+  ['a reviewer', { spent: 4 * USD }, { attempts: [] }],
+  ['a change that is still queued', { spent: 4 * USD }, { attempts: [{ cost: 4 * USD, endedAt: null }] }],
+  ['an agent whose run was killed', { endedAt: null }, { state: 'working', metered: { cost: 4 * USD }, attempts: [] }],
+])('counts for one day what was paid for %s', async (_what, run, task) => {
+  const after = (hours: number) => {
+    const at = Date.now() - hours * HOUR;
+    const seen = { run: { ...view(5).run, endedAt: at, deadline: at, ...run }, tasks: [task] } as unknown as RunView;
+    return [{ run: '1', view: seen, isLive: false }];
+  };
+  expect([await share('2', null, 5, after(1)), await share('2', null, 5, after(25))]).toEqual([1, 5]);
+});
+
+it('gives no money twice to runs that start at the same instant', async () => {
+  const got = await Promise.all(['1', '2', '3', '4'].map((run) => share(run, 4, 10)));
+  expect(got.map((one) => (typeof one === 'number' ? one : 0)).toSorted((a, b) => a - b)).toEqual([0, 2, 4, 4]);
+});
+
+it('counts what a run used that was dropped since, and its own of before', async () => {
+  const before = view(null, { cost: 6, hours: 1 });
+  await rememberSpent(path, '1', before);
+  expect(await share('2', null, 10)).toBe(4);
+  const again = [{ run: '2', view: view(null, { cost: 3, hours: 1 }), isLive: false }];
+  expect(await share('2', null, 10, again)).toBe(1);
+});
+
+it('keeps nobody waiting whose agents cost nothing', () => {
+  const agents = (...prices: (number | null)[]) =>
+    prices.map((attemptPrice) => ({ attemptPrice })) as Parameters<typeof isFree>[0];
+  expect([isFree(agents(0, 0)), isFree(agents(0, null)), isFree(agents(1))]).toEqual([true, false, false]);
+});
+
+it('counts a dropped run beside the one that gets its number', async () => {
+  await rememberSpent(path, '1', view(null, { cost: 6, hours: 2 }));
+  const next = view(null, { cost: 3, hours: 1 });
+  expect(await share('2', null, 10, [{ run: '1', view: next, isLive: false }])).toBe(1);
+  await rememberSpent(path, '1', next);
+  expect(await share('2', null, 10)).toBe(1);
+});
+
+it('frees nothing of a dropped run that it spent within 24 hours', async () => {
+  await rememberSpent(path, '1', view(null, { cost: 1, hours: 23 }, { cost: 6, hours: 1 }));
+  vi.setSystemTime(Date.now() + 2 * HOUR);
+  onTestFinished(() => void vi.useRealTimers());
+  expect(await share('2', null, 10)).toBeLessThanOrEqual(4);
+});
+
+it('gives no money twice to runs that are resumed at the same instant, and frees it after their sitting', async () => {
+  const stopped = view(9, { cost: 1, hours: 1 });
+  const runs = ['1', '2'].map((run) => ({ run, view: stopped, isLive: false }));
+  expect([await share('1', 6, 10, runs), await share('2', 6, 10, runs)]).toEqual([6, 2]);
+  const later = runs.map((each) => ({ ...each, view: { ...stopped, run: { ...stopped.run, sittings: 2 } } }));
+  expect(await share('3', null, 10, later)).toBe(8);
+});
+
+it('stops counting a killed run without a time limit a day after its last attempt', () => {
+  const spec = { agents: [{ timeout: HOUR }], limits: { wallTime: NO_TIME_LIMIT_MS } };
+  const killed = {
+    run: { spent: USD, endedAt: null, deadline: NO_TIME_LIMIT_MS, spec },
+    tasks: [{ attempts: [{ cost: null, startedAt: 5 * HOUR, endedAt: null }] }],
+  } as unknown as RunView;
+  expect([29, 31].map((hours) => budgetUseByRun(killed, false, hours * HOUR).spent)).toEqual([USD, 0]);
+});

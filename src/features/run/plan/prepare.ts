@@ -1,0 +1,413 @@
+/**
+ * Prepares a run before anything starts: its tasks, agents, checks, order and limits. It reads the repository's commit and not
+ * its working tree, because that is what agents and checks will see.
+ */
+import { stat } from 'node:fs/promises';
+import { availableParallelism, freemem } from 'node:os';
+import { isAbsolute, join, normalize, resolve } from 'node:path';
+import type { work } from '../../../core/contracts/index.ts';
+import { detectSandbox } from '../../../runtime/embedded/index.ts';
+import { agentsOnPath, findOnPath, modelNote, resolveAgent } from '../agents/io/index.ts';
+import { type GitIo, type OpenRepository, readTree, userPath } from '../workspace/io/index.ts';
+import { type ChecksConfig, detectChecks } from '../checks/io/index.ts';
+import { mcpNotes } from '../agents/io/memory/access.ts';
+import { placeholderNotes } from '../agents/io/shell-line.ts';
+import { NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { templateProblem } from '../delivery/core/commit-message.ts';
+import { makePlan } from './core/plan.ts';
+import { sortByDependencies } from '../tasks/core/task-order.ts';
+import { screeningSettings } from '../verdict/screening-settings.ts';
+import { agentSandboxProblem } from '../workspace/agent-sandbox.ts';
+import { checkedAccess, hiddenLoginNotes } from '../workspace/access.ts';
+import { mergeAllowances, NO_ALLOWANCES, defaultAllowances } from '../../../platform/default-limits.ts';
+import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
+import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
+import { refuse } from '../../../platform/problem.ts';
+import { readTasks } from '../tasks/read-tasks.ts';
+import { buildAgentCard, definitionHash } from '../history/reputation/card.ts';
+import { loadPlanningHistory } from '../history/run-memory.ts';
+import { resolveRunDirectories, checkTaskDirectories } from '../tasks/task-directories.ts';
+import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunRequest } from '../types.ts';
+import type { Outcome, Problem } from '../../../platform/types.ts';
+
+/**
+ * The default time limit of a run with goals, which look for work until they are stopped. A task list ends by itself and has
+ * none.
+ */
+const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
+const ATTEMPTS = 3; // two by the same agent, then one by another
+export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
+
+/** The output formats of agent programs that report no cost, only tokens or nothing. */
+const FORMATS_WITHOUT_COST: readonly work.AgentSpec['usage'][] = [
+  'none',
+  'codex-jsonl',
+  'gemini-json',
+  'copilot-jsonl',
+  'qwen-stream-json',
+];
+
+export async function prepare(
+  io: GitIo,
+  opened: OpenRepository,
+  given: RunRequest,
+  withStandings: (agents: readonly work.AgentSpec[]) => Promise<readonly work.AgentSpec[]> = async (agents) => agents,
+): Promise<Outcome<Prepared>> {
+  const { costDayMax = null } = given;
+  const request = costDayMax === null ? given : { ...given, costMax: Math.min(given.costMax ?? costDayMax, costDayMax) };
+  const place = await resolveRunDirectories(request, opened.top);
+  if (!place.ok) return place;
+  const { directory } = place.value;
+  const tasks = await readTasks(request, [], directory);
+  if (!tasks.ok) return tasks;
+  const path = userPath(process.env);
+  const agents = resolveAgents(withSenior(request), request, path);
+  if (!agents.ok) return agents;
+  const reviewers = resolveAgents(request.reviewer === undefined ? [] : [request.reviewer], request, path);
+  if (!reviewers.ok) return reviewers;
+  const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
+  if (template !== null)
+    return refuse('missing', `commit-message in skein.yaml: ${template}`, [], 'correct skein.yaml; nothing was started');
+  const screening = screeningSettings(request);
+  if (!screening.ok) return screening;
+  const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
+  if (access?.ok === false) return access;
+  const costProblem = unknownCostProblem([...agents.value, ...reviewers.value], request);
+  if (costProblem !== null) return { ok: false, problem: costProblem };
+  const found = agentsOnPath(path);
+  const asked = new Set(withSenior(request).map((agent) => agent.spec));
+  if (tasks.value.list.length > 0) {
+    const missing = agentProblem(tasks.value.list, agents.value, request);
+    if (missing !== null) return { ok: false, problem: missing };
+  }
+  const routing = planRouting(request, agents.value, tasks.value.list);
+  if (!routing.ok) return routing;
+
+  const tree = await readTree(io, opened.top, opened.head);
+  const placed = checkTaskDirectories(tasks.value.list, place.value, tree.treeFiles);
+  if (!placed.ok) return placed;
+  const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
+  const startDirectories = ({ name }: work.AgentSpec): string[] =>
+    tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
+  const absent =
+    (await missingProgramProblem(agents.value, programs, startDirectories)) ?? (await missingProgramProblem(reviewers.value, programs, () => ['']));
+  if (absent !== null && tasks.value.list.length > 0) return { ok: false, problem: absent };
+  const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
+  const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
+  if (fatal !== undefined)
+    return refuse(
+      'missing',
+      fatal.cause,
+      detected.unavailable.map((each) => `${each.check}: ${each.cause}`),
+      fatal.todo,
+    );
+
+  const sandbox = request.sandbox ? await detectSandbox() : { mode: 'none' as const, why: 'disabled by --no-sandbox' };
+  if (request.sandboxRequired === true && sandbox.mode !== 'full')
+    return refuse(
+      'policy',
+      `skein.yaml requires a full sandbox, but the sandbox of this run would be: ${sandbox.mode}${sandbox.why === '' ? '' : ` (${sandbox.why})`}`,
+      [],
+      'run skein doctor to find the cause, or remove "sandbox: full" from "policies" in skein.yaml',
+    );
+  const blocked = await agentSandboxProblem([...agents.value, ...reviewers.value], sandbox.mode);
+  if (blocked !== null) return { ok: false, problem: blocked };
+  const wanted = wantedGoals(request, tasks.value.list.length > 0);
+  if (!wanted.ok) return wanted;
+  const goalPlan = await planGoalPrograms(wanted.value, {
+    opened,
+    tree,
+    request,
+    checks: detected.checks,
+    agents: agents.value.slice(0, request.agents.length), // excludes a senior agent that is reserved for escalations
+    sandbox: sandbox.mode,
+  });
+  if (!goalPlan.ok) return goalPlan;
+  const goals = goalPlan.value;
+  const checks = [...detected.checks, ...goals.checks];
+  const repairer = tasks.value.list.find(
+    ({ mends }) => mends !== null && !checks.some(({ name, command }) => name === mends || command === mends),
+  );
+  if (repairer !== undefined)
+    return refuse(
+      'missing',
+      `task ${repairer.id} repairs "${repairer.mends}", which is not a check of this run`,
+      checks.map(({ name }) => `check: ${name}`),
+      'name one of these checks after repairs:',
+    );
+  const isOpenEnded = tasks.value.list.length === 0 || goals.probes.length > 0;
+  const limits: work.Limits = {
+    agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
+    ...(request.agentsMax === null ? { agentsShared: true } : {}),
+    checksMax: request.checksMax ?? Math.max(1, Math.floor(availableParallelism() / 2)),
+    attemptsMax: request.attemptsMax ?? ATTEMPTS,
+    wallTime: request.wallTimeMs ?? (isOpenEnded ? OPEN_ENDED_TIME_MS : NO_TIME_LIMIT_MS),
+    costMax: request.costMax,
+    ...mergeAllowances(defaultAllowances(request.costMax), request.allowances ?? NO_ALLOWANCES, request.costMax),
+  };
+  // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
+  const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
+  const { durations, failures } = await loadPlanningHistory(opened.top, tasks.value.list);
+  const plan = makePlan(planned, { agents: agents.value, checks, limits, durations, ...routing.value });
+  if (!plan.ok)
+    return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
+  const byId = new Map(markCritical(placed.value.tasks, plan).map((task) => [task.id, task]));
+  const ordered = sortByDependencies(plan.order.map((id) => byId.get(id)!)).map((task) => ({ ...task, ...withEarlierFailure(task, failures) }));
+  const setup = request.setup ?? detected.setup;
+  const spec: Prepared['spec'] = {
+    repository: opened.top,
+    base: opened.head,
+    baseTree: opened.headTree,
+    tasks: ordered,
+    agents: [...agents.value, ...goals.agents],
+    checks,
+    probes: [...goals.probes],
+    services: [...goals.services],
+    setup,
+    limits,
+    sandbox: sandbox.mode,
+    passEnv: [...request.passEnv],
+    planHash: plan.hash,
+    ...routing.value,
+    ...(request.scopes === undefined || request.scopes.length === 0 ? {} : { scopes: [...request.scopes] }),
+    ...(request.allow === undefined ? {} : { allow: [...request.allow] }),
+    ...screening.value,
+    ...(reviewers.value[0] === undefined ? {} : { reviewer: reviewers.value[0] }),
+    ...(access === null ? {} : { access: access.value }),
+    ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
+    ...(directory === '' ? {} : { directory }),
+    ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
+    ...(request.questions === false ? { questions: false as const } : {}),
+  };
+  const critical = new Set(plan.criticalPath);
+  const rows = new Map(plan.rows.map((row) => [row.id, row]));
+  const firstRoute = firstRoutes(spec.routing === undefined ? spec : { ...spec, agents: [...(await withStandings(spec.agents))] });
+  const view: PlanView = {
+    tasks: ordered.map((task, order) => ({
+      id: task.id,
+      title: task.title,
+      order,
+      agent: task.agent,
+      needs: task.needs,
+      claims: task.claims,
+      checks: task.checks,
+      start: rows.get(task.id)?.start ?? 0,
+      finish: rows.get(task.id)?.landed ?? 0,
+      critical: critical.has(task.id),
+      ...firstRoute(task, order),
+    })),
+    criticalPath: plan.criticalPath,
+    makespanMs: plan.makespan,
+    sequentialMs: plan.sequential,
+    agentsAtOnce: limits.agentsMax,
+    swarm: { worth: plan.swarm, why: plan.verdict },
+  };
+  const notes = [
+    ...tasks.value.notes,
+    ...placed.value.notes,
+    ...agents.value.flatMap((agent) => modelNote(agent) ?? []),
+    ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
+    ...mcpNotes(agents.value),
+    ...hiddenLoginNotes(spec, process.env),
+    ...opened.notes,
+    ...detected.notes,
+    ...goals.notes,
+    ...detected.unavailable.map(unavailableNote),
+    ...(sandbox.why === '' ? [] : [`sandbox: ${sandbox.mode}: ${sandbox.why}`]),
+  ];
+  const agentsFound = found.filter((agent) => !asked.has(agent.name));
+  return {
+    ok: true,
+    value: {
+      spec,
+      ...(costDayMax === null ? {} : { costDayMax }),
+      plan: view,
+      commands: plannedCommands(spec, request.machines ?? []),
+      machines: request.machines ?? [],
+      agentsFound,
+      notes,
+      unavailable: detected.unavailable,
+    },
+  };
+}
+
+export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][number]): string {
+  return check === 'dependencies' ? `${cause}: ${todo}` : `check ${check} cannot run: ${cause}; ${todo}`;
+}
+
+/** Appends to a task's text why an earlier run's attempt at it was rejected. */
+function withEarlierFailure({ id, text }: work.TaskSpec, failures: ReadonlyMap<string, string>): Partial<work.TaskSpec> {
+  const failure = failures.get(id);
+  return failure === undefined ? {} : { text: `${text}\n\nAn earlier attempt was rejected: ${failure}`.trim() };
+}
+
+function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, path: string): Outcome<work.AgentSpec[]> {
+  const agents: work.AgentSpec[] = [];
+  for (const choice of choices) {
+    const answer = resolveAgent(choice, { cwd: request.cwd, path, env: process.env, read: request.access?.read });
+    if (!answer.ok) return refuse(answer.kind === 'unknown' ? 'usage' : 'missing', answer.what, [], answer.next);
+    const scopes = choice.scopes === undefined || choice.scopes.length === 0 ? {} : { scopes: [...choice.scopes] };
+    const card = buildAgentCard(choice);
+    if (!card.ok) return card;
+    agents.push({
+      ...answer.agent,
+      ...scopes,
+      ...card.value,
+      definition: definitionHash(choice),
+      passEnv: [...new Set([...answer.agent.passEnv, ...request.passEnv])],
+    });
+  }
+  return { ok: true, value: agents };
+}
+
+/**
+ * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because it could not be
+ * enforced.
+ */
+function unknownCostProblem(agents: readonly work.AgentSpec[], { costMax, allowances = NO_ALLOWANCES }: RunRequest): Problem | null {
+  const costLimit = (agent: string): number | null =>
+    costMax ?? allowances.agents.find(({ name }) => name === agent)?.cost ?? allowances.each.cost ?? null;
+  const unpriced = agents.find(
+    ({ name, usage, attemptPrice }) => attemptPrice === null && FORMATS_WITHOUT_COST.includes(usage) && costLimit(name) !== null,
+  );
+  if (unpriced === undefined) return null;
+  return {
+    kind: 'usage',
+    what: `agent ${unpriced.name} does not report its cost, so a cost limit of ${costLimit(unpriced.name)! / 1e6} USD cannot be enforced`,
+    details: ['in skein.yaml, "price: 0.50" under the agent declares USD per attempt; use "price: 0" for a free agent'],
+    next: 'declare its price, or remove the cost limit',
+  };
+}
+
+function agentProblem(tasks: readonly work.TaskSpec[], agents: readonly work.AgentSpec[], request: RunRequest): Problem | null {
+  if (agents.length === 0) return null; // planning needs no agent; `skein run` requires one before it starts
+  const known = new Set(agents.map((agent) => agent.name));
+  const wanted = tasks.find((task) => task.agent !== null && !known.has(task.agent));
+  if (wanted === undefined) return null;
+  const defined = request.agentsDefined.includes(wanted.agent!);
+  const what = `task ${wanted.id} requires the agent ${wanted.agent}, which ${defined ? 'is defined in skein.yaml but was not selected' : 'this run does not have'}`;
+  return {
+    kind: 'missing',
+    what,
+    details: [],
+    next: defined ? `add --agent ${wanted.agent}` : `add --agent ${wanted.agent}, or define it under agents: in skein.yaml`,
+  };
+}
+
+// Shell builtins and keywords, which need not be on the PATH.
+const SHELL_WORDS = new Set(
+  '. : [ ! { } alias bg break case cd command continue do done elif else esac eval exec exit export false fg fi for getopts hash if jobs kill let local printf pwd read readonly return set shift source test then time times trap true type typeset ulimit umask unalias unset until wait while echo'.split(
+    ' ',
+  ),
+);
+
+/**
+ * Returns a problem if the program of a shell agent does not exist. A command that is too complex to parse is left to the shell.
+ */
+async function missingProgramProblem(
+  agents: readonly work.AgentSpec[],
+  at: { readonly committed: ReadonlySet<string>; readonly path: string; readonly cwd: string },
+  startDirectories: (agent: work.AgentSpec) => readonly string[],
+): Promise<Problem | null> {
+  for (const agent of agents) {
+    const { kind, name, argv } = agent;
+    if (kind !== 'shell') continue;
+    const program = /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
+    if (program === '' || SHELL_WORDS.has(program)) continue;
+    const agentError = (what: string, next: string): Problem => ({
+      kind: 'missing',
+      what: `agent ${name}: ${what}`,
+      details: [],
+      next,
+    });
+    if (isAbsolute(program)) {
+      if ((await stat(program).catch(() => null)) === null)
+        return agentError(`${program} does not exist`, 'correct the path of the program');
+    } else if (program.includes('/')) {
+      if (/^\.\.|node_modules\//.test(program)) continue;
+      const lacking = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
+      if (lacking === undefined) continue;
+      if (at.committed.has(normalize(program)))
+        return agentError(
+          `${program} is not in ${lacking}, where the agent starts`,
+          `name it from the top of the clone: --agent 'sh:{workspace}/${normalize(program)} {task}'`,
+        );
+      return agentError(
+        `${program} is not committed, and agents run in a clone of the last commit`,
+        `git add ${program} && git commit, or use its absolute path: --agent '${resolve(at.cwd, program)} {task}'`,
+      );
+    } else if (findOnPath(program, at.path) === null)
+      return agentError(`${program} is not on PATH`, 'install it, or use the absolute path of the program');
+  }
+  return null;
+}
+
+function checksConfig(choices: readonly CheckChoice[] | null): ChecksConfig {
+  if (choices === null) return {};
+  return {
+    checks: choices.map(({ name, command, directory, kind, timeoutMs, junit, sarif, sarifLevel, source }) => ({
+      ...(sarif === undefined ? {} : { sarif }),
+      ...(sarifLevel === undefined ? {} : { sarifLevel }),
+      ...(junit === undefined ? {} : { junit }),
+      run: command,
+      source,
+      directory,
+      ...(name === null ? {} : { name }),
+      ...(kind === null ? {} : { kind }),
+      ...(timeoutMs === null ? {} : { timeout: timeoutMs }),
+    })),
+  };
+}
+
+/**
+ * Returns the command that starts a remote worker. `build1:app` means the clone in `app` on the SSH host `build1`, and anything
+ * else is used as the command itself.
+ */
+export function machineCommand(machine: string): string {
+  const [, host, directory] = /^(\w[\w.@-]*):(.+)$/.exec(machine) ?? [];
+  if (host === undefined) return machine;
+  const isPlain = /^~?[\w./-]+$/.test(directory!);
+  const remoteCommand = `cd ${isPlain ? directory! : shellWord(directory!)} && env PATH="node_modules/.bin:$PATH" skein worker`;
+  return `ssh -o BatchMode=yes ${host} ${shellWord(remoteCommand)}`;
+}
+
+function plannedCommands(spec: Prepared['spec'], machines: readonly string[]): PlannedCommand[] {
+  const commands: PlannedCommand[] = machines.map((name) => {
+    return { what: 'machine', name, command: machineCommand(name), source: '--on' };
+  });
+  if (spec.setup !== null) commands.push({ what: 'setup', name: 'setup', command: spec.setup, source: 'setup' });
+  if (spec.regenerate !== undefined) {
+    const { command, paths } = spec.regenerate;
+    commands.push({ what: 'regenerate', name: command, command, source: `writes ${paths.join(', ')}` });
+  }
+  for (const check of spec.checks)
+    commands.push({ what: 'check', name: check.name, command: check.command, source: check.source });
+  for (const probe of spec.probes)
+    commands.push({
+      what: 'probe',
+      name: probe.name,
+      command: probe.argv.map(shellWord).join(' '),
+      source: `looks for ${probe.says}`,
+    });
+  for (const service of spec.services)
+    commands.push({
+      what: 'service',
+      name: service.name,
+      command: service.argv.map(shellWord).join(' '),
+      source: 'used by goals',
+    });
+  for (const agent of [...spec.agents, ...(spec.reviewer === undefined ? [] : [spec.reviewer])]) {
+    if (spec.tasks.length + spec.probes.length === 0) break; // the agents would have nothing to do
+    const flag = agent.name === spec.routing?.senior?.agent ? '--senior' : '--agent';
+    commands.push({
+      what: 'agent',
+      name: agent.name,
+      command: agent.argv[0] === 'sh' ? agent.argv.at(-1)! : agent.argv.map(shellWord).join(' '),
+      source: agent === spec.reviewer ? '--reviewer' : agent.only === null ? flag : `goal ${agent.only}`,
+    });
+  }
+  for (const task of spec.tasks)
+    for (const check of task.checks) commands.push({ what: 'task check', name: task.id, command: check, source: 'task file' });
+  return commands;
+}

@@ -1,0 +1,398 @@
+/**
+ * A rehearsal runs a plan through the real `work` actor on the simulated runtime, in virtual time, with a statistical model in
+ * place of agents and checks. It predicts the duration, the number of attempts and the cost before any money is spent. It starts
+ * no process and touches no file, and the same input always gives the same result.
+ *
+ * It models cloning and setup, log-normal attempt durations, retries of failed and rejected attempts, and the landing queue with
+ * `checksMax` check slots ("gates"). It does not model merge conflicts, checks that interfere with each other, or rate limits,
+ * which can only make a run longer.
+ */
+import { work } from '../../../core/contracts/index.ts';
+import { idSource, type Millis, type Random, sha256Hex } from '../../../core/kernel/index.ts';
+import type { Effects, Outcome, Actor } from '../../../core/ports/index.ts';
+import { makeEnvelope } from '../../../core/protocol/index.ts';
+import {
+  type SimActivityContext,
+  type ActivityStep,
+  EPOCH,
+  type Scenario,
+  type SimActivity,
+  SimHost,
+  simulate,
+  type Simulation,
+} from '../../../runtime/simulation/index.ts';
+import { WorkActor } from '../core/index.ts';
+import { REHEARSAL_MODEL, type RehearsalModel } from './rehearsal-model.ts';
+import type { Prepared } from '../types.ts';
+
+/** The median and the 90th percentile over the simulated runs. */
+export interface Spread {
+  readonly p50: number;
+  readonly p90: number;
+}
+
+/** The values that 50% and 90% of the simulated runs reach: the median and the 10th percentile. */
+export interface AtLeast {
+  readonly p50: number;
+  readonly p10: number;
+}
+
+export interface Rehearsal {
+  readonly mode: 'rehearsal';
+  /** The number of simulated runs. */
+  readonly runs: number;
+  readonly model: RehearsalModel;
+  /**
+   * The total duration of the checks for one landing, how many of them were measured by an earlier run, and how many there are.
+   */
+  readonly gate: { readonly ms: number; readonly measured: number; readonly checks: number };
+  readonly tasks: number;
+  readonly agentsAtOnce: number;
+  /** The duration of the run without a time limit. */
+  readonly makespanMs: Spread;
+  readonly attempts: Spread;
+  /** The number of tasks that would land. The others would be given up. */
+  readonly wouldLand: AtLeast;
+  /** The number of tasks that would land within the time limit. */
+  readonly wouldLandInTime: AtLeast;
+  /** The cost of all attempts in micro-units, or null if it is unknown. */
+  readonly cost: { readonly low: number; readonly high: number } | null;
+  /** The median duration for each number of concurrent agents. */
+  readonly byAgents: readonly { readonly agents: number; readonly makespanMs: number }[];
+  /** The largest useful number of agents. More would shorten the run by less than 10%. */
+  readonly agentsThatPay: number;
+}
+
+export type RehearsalResult = { readonly ok: true; readonly rehearsal: Rehearsal } | { readonly ok: false; readonly why: string };
+
+const TASKS_MAX = 100; // more tasks would take too long to simulate interactively
+const CPU_BUDGET_MS = 300; // CPU time for the runs with the requested agent count; the other counts together get the same again
+const RUNS_MAX = 25;
+const RUNS_MIN = 3;
+/** More agents pay off only if they cut the duration to this fraction. */
+const SPEEDUP_FRACTION = 0.9;
+const TIME_MAX: Millis = 400 * 24 * 60 * 60_000;
+const CLONE_MS = 500;
+const GIT_MS = 20;
+
+/**
+ * Simulates the prepared run, which takes at most about a second. `measured` has each check's duration in milliseconds from an
+ * earlier run.
+ */
+export function rehearse(
+  prepared: Prepared,
+  measured: Readonly<Record<string, number>>,
+  model: RehearsalModel = REHEARSAL_MODEL,
+  runsMax: number = RUNS_MAX,
+): RehearsalResult {
+  const { spec } = prepared;
+  const { tasks, limits } = spec;
+  if (tasks.length === 0) return { ok: false, why: 'there are no tasks to simulate' };
+  if (tasks.length > TASKS_MAX)
+    return { ok: false, why: `${tasks.length} tasks are too many to simulate; the limit is ${TASKS_MAX}` };
+  const known = spec.checks.filter(({ name }) => Object.hasOwn(measured, name));
+  const gateMs = spec.checks.reduce((sum, { name }) => sum + (measured[name] ?? model.checkMs), 0);
+  const gate = { ms: gateMs, measured: known.length, checks: spec.checks.length };
+
+  const sizes = agentCountsToCompare(tasks.length, limits.agentsMax);
+  const runMs = 1.2 * tasks.length + 0.012 * tasks.length ** 2; // fitted to the measured CPU time of one simulated run
+  const runs = Math.max(RUNS_MIN, Math.min(runsMax, Math.floor(CPU_BUDGET_MS / runMs)));
+  const comparisonRuns = Math.max(1, Math.min(runs, Math.floor(CPU_BUDGET_MS / runMs / sizes.length)));
+  const simulateRuns = (agentsMax: number, count: number): SimulatedRun[] =>
+    Array.from({ length: count }, (_, n) => simulateOnce(prepared, { ...limits, agentsMax }, gateMs, model, `${model.seed} ${n}`));
+  const all = simulateRuns(limits.agentsMax, runs);
+  // Use the same seeds for every agent count, so that only the count differs.
+  const byAgents = sizes.map((agents) => ({
+    agents,
+    makespanMs: spread((agents === limits.agentsMax ? all.slice(0, comparisonRuns) : simulateRuns(agents, comparisonRuns)).map(({ endedAt }) => endedAt)).p50,
+  }));
+  let agentsThatPay = byAgents[0]!;
+  for (const each of byAgents) if (each.makespanMs <= agentsThatPay.makespanMs * SPEEDUP_FRACTION) agentsThatPay = each;
+
+  const attempts = spread(all.map((run) => run.attempts));
+  const { attemptPrice: price } = model;
+  return {
+    ok: true,
+    rehearsal: {
+      mode: 'rehearsal',
+      runs,
+      model,
+      gate,
+      tasks: tasks.length,
+      agentsAtOnce: limits.agentsMax,
+      makespanMs: spread(all.map(({ endedAt }) => endedAt)),
+      attempts,
+      wouldLand: atLeast(all.map(({ landed }) => landed.length)),
+      wouldLandInTime: atLeast(all.map(({ landed }) => landed.filter((at) => at <= limits.wallTime).length)),
+      cost: price === null ? null : { low: attempts.p50 * price.low, high: attempts.p90 * price.high },
+      byAgents,
+      agentsThatPay: agentsThatPay.agents,
+    },
+  };
+}
+
+/**
+ * Returns the agent counts to compare: powers of two up to the number of tasks (fewer for long lists), and the run's own count.
+ */
+function agentCountsToCompare(tasks: number, agentsMax: number): number[] {
+  const sizes = (tasks <= 40 ? [1, 2, 4, 8, 16, 32] : [1, 4, 16]).filter((n) => n <= tasks);
+  return [...new Set([...sizes, Math.min(agentsMax, tasks)])].toSorted((a, b) => a - b);
+}
+
+/** Returns the nearest-rank percentile, where `share` is between 0 and 1. */
+function percentile(share: number, values: readonly number[]): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  return Math.round(sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? 0);
+}
+
+function spread(values: readonly number[]): Spread {
+  return { p50: percentile(0.5, values), p90: percentile(0.9, values) };
+}
+
+function atLeast(values: readonly number[]): AtLeast {
+  return { p50: percentile(0.5, values), p10: percentile(0.1, values) };
+}
+
+// ---- one simulated run ----------------------------------------------------------------------------------------------
+
+interface SimulatedRun {
+  /** Measured from the start of the run. */
+  readonly endedAt: Millis;
+  readonly attempts: number;
+  readonly landed: readonly Millis[];
+}
+
+const SIMULATED_AGENT: work.AgentSpec = {
+  name: 'agent',
+  kind: 'shell',
+  argv: ['rehearsed'],
+  resume: [],
+  usage: 'none',
+  passEnv: [],
+  timeout: 30 * 60_000,
+  attemptPrice: 0,
+  network: false,
+  only: null,
+};
+
+function simulateOnce(prepared: Prepared, limits: work.Limits, gateMs: number, model: RehearsalModel, seed: string): SimulatedRun {
+  let scenario: RehearsalScenario | null = null;
+  const spec: work.RunSpec = {
+    ...prepared.spec,
+    run: '1',
+    branch: 'refs/heads/skein/1',
+    // Task texts do not affect the simulation, and dropping them makes the many record writes cheaper.
+    tasks: prepared.spec.tasks.map((task) => ({
+      ...task,
+      title: task.id,
+      text: '',
+      claims: [],
+      capabilities: [],
+      agent: null,
+      ...work.WITHOUT_GOAL,
+    })),
+    agents: [SIMULATED_AGENT],
+    routing: { strategy: 'round-robin' },
+    probes: [],
+    services: [],
+    sandbox: 'none',
+    limits: { ...limits, wallTime: TIME_MAX, costMax: null },
+  };
+  // `crashAtStep: 0` disables all fault injection.
+  simulate({ seed, crashAtStep: 0, storm: TIME_MAX }, (simulation) => (scenario = new RehearsalScenario(simulation, spec, gateMs, model)));
+  return scenario!.result();
+}
+
+const HOST = '5e1f00000002';
+const REALM = 'rehearsal';
+
+type Steps<R> = Generator<ActivityStep, Outcome<R>, void>;
+
+/**
+ * Simulates the activities of the run's actor, each as a delay and a random outcome. A git tree is modelled as the set of changes
+ * in it.
+ */
+class RehearsalScenario implements Scenario {
+  readonly #simulation: Simulation;
+  readonly #spec: work.RunSpec;
+  readonly #gateMs: number;
+  readonly #model: RehearsalModel;
+  readonly #host: SimHost;
+  /** Maps each simulated commit to the attempts whose changes it contains. */
+  readonly #trees = new Map<string, readonly string[]>();
+  readonly #flawed = new Set<string>();
+  readonly #landed: Millis[] = [];
+  /** The time at which each check slot becomes free. */
+  readonly #gates: Millis[];
+  #attempts = 0;
+  #run: work.RunRecord | null = null;
+
+  constructor(simulation: Simulation, spec: work.RunSpec, gateMs: number, model: RehearsalModel) {
+    this.#simulation = simulation;
+    this.#spec = spec;
+    this.#gateMs = gateMs;
+    this.#model = model;
+    this.#gates = Array<Millis>(spec.limits.checksMax).fill(0);
+    this.#host = new SimHost({
+      simulation,
+      realm: REALM,
+      host: HOST,
+      rooms: [() => this.#actor()],
+      table: this.#table(),
+      unhashed: true,
+    });
+    this.#host.start();
+    simulation.timeline.after(1, () => {
+      const id = idSource('ca11e4000002', 1).next();
+      const time = simulation.now + EPOCH;
+      const audience = `host:${REALM}/${HOST}`;
+      this.#host.send(
+        makeEnvelope(work.RunIntent, spec, { id, source: 'agent:run/rehearsal', time, subject: 'run/1', audience, priority: 0 }),
+      );
+    });
+  }
+
+  calm(): void {}
+
+  settled(): boolean {
+    const phase = this.#run?.phase;
+    return (phase === 'finished' || phase === 'stopped') && this.#host.idle;
+  }
+
+  end(): void {}
+
+  result(): SimulatedRun {
+    const run = this.#run;
+    const endedAt = run === null || run.endedAt === null ? TIME_MAX : run.endedAt - run.startedAt;
+    return { endedAt, attempts: this.#attempts, landed: this.#landed };
+  }
+
+  /** Creates the actor. Its host never restarts, so records are not stored, and only the run record is captured. */
+  #actor(): Actor {
+    const actor: Actor = new WorkActor();
+    const handle = actor.handle.bind(actor);
+    const put: Effects['put'] = (table, _, value) => {
+      if (table === 'run') this.#run = value as unknown as work.RunRecord;
+    };
+    actor.handle = (input, context, out) => handle(input, context, { ...out, put });
+    return actor;
+  }
+
+  #table(): ReadonlyMap<string, SimActivity> {
+    const table = new Map<string, SimActivity>();
+    const add = <N extends keyof work.WorkActivities>(
+      name: N,
+      run: (payload: work.WorkActivities[N][0], scene: SimActivityContext) => Steps<work.WorkActivities[N][1]>,
+    ): void => void table.set(name, { orphan: false, run });
+    add('work.baseline', (_, { random }) => this.#baseline(random));
+    add('work.workspace', () => this.#workspace());
+    add('work.agent', (payload, { random }) => this.#agent(payload, random));
+    add('work.take', (payload) => this.#take(payload));
+    add('work.vet', () => this.#vet());
+    add('work.compose', (payload) => this.#compose(payload));
+    add('work.check', (payload, { random }) => this.#check(payload, random));
+    add('work.land', (payload) => this.#land(payload));
+    add('work.discard', () => this.#after(GIT_MS, null));
+    return table;
+  }
+
+  *#after<R>(wait: Millis, value: R): Steps<R> {
+    yield { at: 'done', wait };
+    return { status: 'done', value };
+  }
+
+  /** The baseline checks run twice, as in a real run, and concurrently if there are at least two check slots. */
+  *#baseline(random: Random): Steps<work.BaselineResult> {
+    const rounds = this.#gates.length > 1 ? 1 : 2;
+    yield { at: 'checked', wait: CLONE_MS + this.#setup() + rounds * this.#checkDuration(random) };
+    const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
+    return { status: 'done', value: { verdicts, blob: BLOB, unstable: [], serial: false, notes: [] } };
+  }
+
+  #workspace(): Steps<work.WorkspaceResult> {
+    return this.#after(CLONE_MS + this.#setup(), { path: '/rehearsal', applied: false, ms: 0 });
+  }
+
+  *#agent({ task, fence }: work.AgentPayload, random: Random): Steps<work.AgentResult> {
+    this.#attempts += 1;
+    const medianMs = task.estimate > 0 ? task.estimate : this.#model.attemptMs;
+    const durationMs = Math.min(SIMULATED_AGENT.timeout - 1, Math.round(medianMs * logNormal(random, this.#model.spread)));
+    const draw = random.unit();
+    yield { at: 'worked', wait: durationMs };
+    const failed = draw < this.#model.failedShare;
+    if (!failed && draw < this.#model.failedShare + this.#model.refusedShare) this.#flawed.add(`${task.id}/${fence}`);
+    const exitCode = failed ? 1 : 0;
+    const none = { cost: 0, tokens: null, session: null, tail: '', output: null, touched: [] };
+    return { status: 'done', value: { ...none, exitCode, ended: 'exit', durationMs } };
+  }
+
+  #take({ task, fence }: work.TakePayload): Steps<work.TakeResult> {
+    const change = this.#storeTree('change', [`${task}/${fence}`]);
+    const file = { path: `rehearsed/${task}`, status: 'added' as const, added: 1, removed: 0, binary: false };
+    const taken = { commit: change, tree: change, files: [file], filesTotal: 1, folders: ['rehearsed'] };
+    return this.#after(GIT_MS, { ...taken, patch: BLOB, violations: [] });
+  }
+
+  #vet(): Steps<work.VetResult> {
+    return this.#after(GIT_MS, { closed: [], more: 0, violations: [], failure: '', testFiles: 0, durationMs: GIT_MS });
+  }
+
+  #compose({ task, fence, onto }: work.ComposePayload): Steps<work.ComposeResult> {
+    const commit = this.#storeTree('commit', [...(this.#trees.get(onto) ?? []), `${task}/${fence}`]);
+    return this.#after(GIT_MS, { ok: true, commit, tree: commit });
+  }
+
+  /** Waits for a check slot and runs the checks. They fail if the tree contains a flawed change. */
+  *#check({ task, tree, taskChecks }: work.CheckPayload, random: Random): Steps<work.CheckResult> {
+    const now = this.#simulation.now;
+    const gate = this.#gates.indexOf(Math.min(...this.#gates));
+    const begins = Math.max(now, this.#gates[gate]!);
+    const ends = begins + CLONE_MS + this.#checkDuration(random) + taskChecks.length * this.#model.checkMs;
+    this.#gates[gate] = ends;
+    try {
+      yield { at: 'checked', wait: ends - now };
+    } finally {
+      // If the check was cancelled and no other is queued behind it, its slot is free at once.
+      if (this.#gates[gate] === ends) this.#gates[gate] = Math.min(ends, Math.max(begins, this.#simulation.now));
+    }
+    const bad = (this.#trees.get(tree) ?? []).filter((attempt) => this.#flawed.has(attempt));
+    const violations = bad.map((detail) => ({ rule: 'green-turned-red' as const, detail }));
+    const verdicts = this.#spec.checks.map((check) => passingVerdict(check.name));
+    return { status: 'done', value: { verdicts, violations, blob: BLOB, failure: bad.length > 0 ? `refused: ${task}` : '' } };
+  }
+
+  *#land({ commit }: work.LandPayload): Steps<work.LandResult> {
+    yield { at: 'moved', wait: GIT_MS };
+    // One update of the branch may land several changes.
+    const landed = this.#trees.get(commit)?.length ?? 0;
+    while (this.#landed.length < landed) this.#landed.push(this.#simulation.now);
+    return { status: 'done', value: { ok: true, commit, already: false } };
+  }
+
+  #storeTree(what: string, attempts: readonly string[]): string {
+    const id = sha256Hex(`${what} ${attempts.join(' ')}`).slice(0, 40);
+    this.#trees.set(id, attempts);
+    return id;
+  }
+
+  #setup(): Millis {
+    return this.#spec.setup === null ? 0 : this.#model.setupMs;
+  }
+
+  #checkDuration(random: Random): Millis {
+    return Math.round(this.#gateMs * (0.9 + 0.2 * random.unit()));
+  }
+}
+
+const BLOB = { sha256: '0'.repeat(64), bytes: 0 };
+const P90 = 1.2816; // the 90th percentile of the standard normal distribution
+
+/** Draws a log-normal value with median 1 and 90th percentile `times`, using the Box-Muller transform. */
+function logNormal(random: Random, times: number): number {
+  const normal = Math.sqrt(-2 * Math.log(1 - random.unit())) * Math.cos(2 * Math.PI * random.unit());
+  return Math.exp((Math.log(times) / P90) * normal);
+}
+
+function passingVerdict(check: string): work.VerdictSummary {
+  return { check, status: 'green', cause: '', passed: 0, failed: 0, skipped: 0, findings: 0, durationMs: 0, cached: false };
+}

@@ -1,0 +1,59 @@
+/**
+ * Reads Markdown files that are one task each, as the Backlog.md tool writes them. The front matter has the fields, and the body
+ * is the task's text.
+ */
+import { readYamlRecord } from './documents.ts';
+import type { Diagnostics } from './draft.ts';
+import { parseMarkers } from './markers.ts';
+import type { Outline } from './outline.ts';
+import { phaseIn } from './phases.ts';
+import type { Field, RecordReader } from './record-reader.ts';
+import { boxesIn, isExplicitTask, isTaskHeading } from './task-sections.ts';
+
+/** Front matter lists that set no field but are appended to the text, so that the agent sees them. */
+const APPENDED_LISTS = ['references', 'documentation'];
+
+export function hasTitle({ frontMatter }: Outline): boolean {
+  return /^title:[ \t]*\S/im.test(frontMatter);
+}
+
+/**
+ * Whether the file is a single task. A plan can also have a title, but then its body marks its tasks and it has no `id` and
+ * `status`.
+ */
+export function isOneTask(outline: Outline): boolean {
+  if (!hasTitle(outline)) return false;
+  const { frontMatter, blocks } = outline;
+  if (/^id:/m.test(frontMatter) && /^status:/m.test(frontMatter)) return true;
+  const marksTasks = blocks.some((block) => isTaskHeading(block) || (block.kind === 'heading' && phaseIn(block.title) !== null));
+  return (
+    !marksTasks && !boxesIn(blocks).some(isExplicitTask) && !blocks.some((block) => block.kind !== 'text' && isExplicitTask(block))
+  );
+}
+
+/** Adds the file's task to `reader`. `offset` is the number of lines in the files before this one. */
+export function addFileTask(
+  outline: Outline,
+  offset: number,
+  isDone: boolean,
+  reader: RecordReader,
+  diagnostics: Diagnostics,
+): void {
+  // Backlog.md accepts `assignee: @name`, which is invalid YAML, so quote it.
+  const source = outline.frontMatter.replace(/^((?:assignee|reporter):[ \t]*)\[?(@[^\]'\n]*)\]?$/gm, "$1'$2'");
+  const record = readYamlRecord(source, offset, diagnostics);
+  if (record === null) return;
+  const lists = APPENDED_LISTS.flatMap((name) => {
+    const entries = [record[name]].flat().filter((entry) => typeof entry === 'string');
+    return entries.length === 0 ? [] : `## ${name[0]!.toUpperCase()}${name.slice(1)}\n\n- ${entries.join('\n- ')}`;
+  });
+  const body = outline.lines.join('\n').trim();
+  const fields: Field[] = Object.entries(record).filter(([name]) => !APPENDED_LISTS.includes(name));
+  const steps = boxesIn(outline.blocks).map(({ title }) => parseMarkers(title).state);
+  const isTicked = record['status'] === undefined && steps.length > 0 && steps.every((state) => state === 'done');
+  const draft = reader.addFields([...fields, ['text', [body, ...lists].join('\n\n').trim()]], offset + 1);
+  if (isDone || isTicked) draft.state = 'done';
+  // Links keep the prefix `task` even if the project uses another one for its ids, so add it as an alias.
+  const number = typeof record['id'] === 'string' ? /^[A-Za-z]+-([\d.]+)$/.exec(record['id'])?.[1] : undefined;
+  if (number !== undefined) draft.aliases.push(`task-${number}`, number);
+}

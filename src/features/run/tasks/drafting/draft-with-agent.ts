@@ -1,0 +1,274 @@
+/**
+ * Has an agent draft a task file from a specification, in a private clone. The errors of an invalid draft are sent back to the
+ * agent for another attempt. Only the draft leaves the clone, and it is kept in the state directory until the task file is
+ * written.
+ */
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { work } from '../../../../core/contracts/index.ts';
+import { watchRun } from '../../../../platform/halt/halt-watch.ts';
+import type { Problem } from '../../../../platform/types.ts';
+import { ActivityError, type ActivityIo, InterruptedError, createStateDirectory, repositoryPlaces } from '../../../../runtime/embedded/index.ts';
+import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
+import { agentScopes } from '../../agents/core/halted-agents.ts';
+import { interruptedSpending, agentSpending, describeAgentFailure } from '../../core/outcomes.ts';
+import { RateLimits } from '../../agents/core/rate-limits.ts';
+import type { Prepared } from '../../types.ts';
+import { removeOrphanedRuns, removeUnrecordedRun, openUnrecordedRun, type UnrecordedRun } from '../../unrecorded-run.ts';
+import { PassedSecrets } from '../../workspace/passed-secrets.ts';
+import { type Output, readDraft, type Spec, writeOutput } from './files.ts';
+import { draftFileName, draftingText, validateDraft, SPEC_FILE, type Verdict } from './instructions.ts';
+import { describeLimit, DraftSpending } from './spending.ts';
+import type { DraftOptions, PlanDraft } from './types.ts';
+
+/** The prefix of the name that drafting uses in place of a run number. */
+export const DRAFT_PREFIX = 'draft-';
+
+export interface DraftJob extends Pick<DraftOptions, 'signal' | 'onAttempt'> {
+  readonly run: string;
+  /** A prepared run with one agent and one task, whose text is replaced by the drafting instructions. */
+  readonly prepared: Prepared['spec'];
+  readonly spec: Spec;
+  readonly output: Output;
+}
+
+type Valid = Verdict & { readonly ok: true; readonly text: string };
+
+export function draftWithAgent(job: DraftJob): Promise<PlanDraft> {
+  return new Drafting(job).run();
+}
+
+class Drafting {
+  readonly #job: DraftJob;
+  readonly #agent: work.AgentSpec;
+  readonly #spending: DraftSpending;
+  readonly #deadline: number;
+  readonly #draftPath: string;
+  readonly #abort = new AbortController();
+  /** Why no further attempt may start. */
+  #stopped: Problem | null = null;
+  #attempts = 0;
+  #isKept = false;
+  /** The usage that the running attempt has reported. */
+  #usage: work.AgentUsage | null = null;
+
+  constructor(job: DraftJob) {
+    const { run, prepared, output } = job;
+    const places = repositoryPlaces(prepared.repository);
+    this.#job = job;
+    this.#agent = prepared.agents[0]!;
+    this.#spending = new DraftSpending(run, this.#agent, prepared.limits, places.money);
+    const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
+    this.#deadline = Date.now() + Math.min(prepared.limits.wallTime, agentWallTime);
+    this.#draftPath = join(places.home, 'drafts', `${run}.${output.format}`);
+  }
+
+  async run(): Promise<PlanDraft> {
+    const ended = await this.#runSupervised();
+    const problem = 'kind' in ended ? ended : await this.#deliver(ended.text);
+    const valid = problem === null ? (ended as Valid) : null;
+    const { spent, unknown, tokens } = this.#spending;
+    return {
+      problem,
+      file: valid === null ? null : this.#job.output.path,
+      kept: valid === null && this.#isKept ? this.#draftPath : null,
+      tasks: valid?.tasks.map(({ id, title, needs, claims, checks }) => ({ id, title, needs, claims, checks })) ?? [],
+      notes: valid?.notes ?? [],
+      agent: this.#agent.name,
+      attempts: this.#attempts,
+      cost: { spent, unknown, ...(this.#spending.isEstimate ? { isEstimate: true as const } : {}) },
+      tokens,
+    };
+  }
+
+  async #runSupervised(): Promise<Valid | Problem> {
+    const { run, prepared, signal } = this.#job;
+    const { repository, limits, passEnv, access, agents } = prepared;
+    const places = repositoryPlaces(repository);
+    const scopes = [...(prepared.scopes ?? []), ...agentScopes(this.#agent)];
+    const stop = async (what: string, isImmediate: boolean, next: string): Promise<void> => {
+      this.#stopped ??= { kind: 'policy', what, details: [], next };
+      if (isImmediate) this.#abort.abort();
+    };
+    const interrupt = (): void => void stop('drafting was interrupted', true, 'repeat the command to start again');
+    createStateDirectory(places.home);
+    await removeOrphanedRuns(repository, DRAFT_PREFIX);
+    const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
+      drain: (why) => stop(`drafting was stopped: ${why}`, false, 'skein halt --list'),
+      kill: (why) => stop(`drafting was stopped: ${why}`, true, 'skein halt --list'),
+      hold: async () => {}, // concerns other agents only
+    });
+    signal?.addEventListener('abort', interrupt);
+    if (signal?.aborted === true) interrupt();
+    const onUsage = (_: unknown, usage: work.AgentUsage): Promise<void> => {
+      this.#usage = usage;
+      return this.#spending.record(usage.cost).catch(() => {}); // the total is recorded again at the end
+    };
+    let host: UnrecordedRun | null = null;
+    try {
+      host = await openUnrecordedRun(repository, run, { limits, passEnv, access, agents, scopes, onUsage });
+      return await this.#untilValid(host);
+    } catch (error) {
+      const isExpected = error instanceof ActivityError || error instanceof InterruptedError || 'code' in Object(error);
+      if (this.#stopped === null && !isExpected) throw error;
+      // The process supervisor may act on a halt before this process sees it.
+      const kind = error instanceof InterruptedError ? 'policy' : 'missing';
+      return (
+        this.#stopped ?? { kind, what: (error as Error).message, details: [], next: 'fix the cause, then repeat the command' }
+      );
+    } finally {
+      signal?.removeEventListener('abort', interrupt);
+      await watching.close();
+      await host?.close();
+      await this.#spending.close();
+      await removeUnrecordedRun(repository, run);
+    }
+  }
+
+  async #untilValid({ table, io: shared }: UnrecordedRun): Promise<Valid | Problem> {
+    const { run, prepared, spec, output, onAttempt } = this.#job;
+    const { repository, base, sandbox, limits } = prepared;
+    const io: ActivityIo = { ...shared, signal: this.#abort.signal, idempotencyKey: run };
+    const name = draftFileName(output.format);
+    const text = draftingText(spec.text, output.format, prepared.checks.map(({ command }) => command)); // prettier-ignore
+    const task: work.TaskSpec = { ...prepared.tasks[0]!, text, claims: [name] };
+    const { path: workspace } = await table['work.workspace'](
+      { run, repository, task: task.id, fence: 1, base, from: null, setup: null, sandbox },
+      io,
+    );
+    // Remove these first, because the repository may have files or links with the same names.
+    await Promise.all([name, SPEC_FILE].map((file) => rm(join(workspace, file), { recursive: true, force: true })));
+    await writeFile(join(workspace, SPEC_FILE), spec.text);
+
+    const rateLimits = new RateLimits();
+    const failures: string[] = [];
+    let errors: readonly string[] = [];
+    let session: string | null = null;
+    // oxlint-disable no-await-in-loop -- each attempt corrects the one before
+    while (failures.length < limits.attemptsMax) {
+      const budget = this.#spending.allot();
+      const stopped = this.#stopped ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
+      if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
+      const fence = (this.#attempts += 1);
+      onAttempt?.(fence, errors);
+      const agent = { ...this.#agent, timeout: Math.max(1, Math.min(this.#agent.timeout, this.#deadline - Date.now())) };
+      const payload: work.AgentPayload = {
+        run,
+        repository,
+        task,
+        fence,
+        agent,
+        workspace,
+        failures,
+        session,
+        budget: budget.value,
+        sandbox,
+      };
+      const result = await this.#runAndCharge(() => table['work.agent'](payload, io), budget.value).catch(async (error: unknown) => {
+        await this.#validateDraft(join(workspace, name)); // saves what an interrupted agent has written
+        throw error;
+      });
+      session = result.session;
+      const verdict = await this.#validateDraft(join(workspace, name));
+      const fatal = this.#fatalProblem(result);
+      if (fatal !== null) return fatal;
+      if (result.provider !== undefined) {
+        const until = rateLimits.recordRateLimit(agent.name, result.provider.retryAfterMs, Date.now()) ?? Infinity;
+        if (until >= this.#deadline) return providerProblem(agent.name, result.provider);
+        await sleep(until - Date.now(), undefined, { signal: io.signal });
+        continue;
+      }
+      // Do not accept the draft of an agent that failed, because it may be valid and yet incomplete.
+      const failure = describeAgentFailure(result, run).split('\n')[0]!;
+      if (failure === '' && verdict.ok) return verdict;
+      errors = verdict.ok || failure !== '' ? [failure] : verdict.errors;
+      failures.push(errors.join('\n'));
+      if (!this.#isKept && failure === '' && result.said !== undefined) errors = [...errors, `the agent said: ${result.said}`];
+    }
+    // oxlint-enable no-await-in-loop
+    const what = `agent ${this.#agent.name} produced no valid task list in ${failures.length} attempt${failures.length === 1 ? '' : 's'}`;
+    const next = this.#isKept
+      ? 'correct the draft and check it with skein plan, or try another agent'
+      : 'try again, or try another agent';
+    return { ...(this.#stopped ?? this.#timeProblem() ?? { kind: 'refused', what, next }), details: errors };
+  }
+
+  async #runAndCharge(attempt: () => Promise<work.AgentResult>, budget: number | null): Promise<work.AgentResult> {
+    this.#usage = null;
+    await this.#spending.record(null);
+    try {
+      const result = await attempt();
+      this.#spending.charge(agentSpending(result));
+      return result;
+    } catch (error) {
+      const neverStarted = error instanceof ActivityError && !(error instanceof InterruptedError);
+      if (!neverStarted) this.#spending.charge(interruptedSpending(this.#agent, this.#usage, budget));
+      throw error;
+    }
+  }
+
+  /** Validates the draft, and saves a copy whether or not it is valid. */
+  async #validateDraft(path: string): Promise<Valid | (Verdict & { readonly ok: false })> {
+    const draft = await readDraft(path);
+    if ('error' in draft) return { ok: false, errors: [draft.error] };
+    const { passEnv, agents } = this.#job.prepared;
+    const text = new PassedSecrets(passEnv, agents).mask(draft.text);
+    await mkdir(dirname(this.#draftPath), { recursive: true });
+    await writeAtomic(this.#draftPath, text);
+    this.#isKept = true;
+    if (text !== draft.text) return { ok: false, errors: ['the draft contains a secret from the environment; remove it'] };
+    const verdict = await validateDraft(text, this.#job.output.format);
+    return verdict.ok ? { ...verdict, text } : verdict;
+  }
+
+  /** Returns a problem that another attempt would not fix, or null. */
+  #fatalProblem({ touched, over, provider }: work.AgentResult): Problem | null {
+    const { name } = this.#agent;
+    if (touched.length > 0) {
+      const what = `the repository was changed while agent ${name} ran without the full sandbox`;
+      return {
+        kind: 'policy',
+        what,
+        details: [...touched],
+        next: 'inspect these changes; skein doctor shows the state of the sandbox',
+      };
+    }
+    if (this.#abort.signal.aborted) return this.#stopped;
+    if (over !== undefined) return { kind: 'policy', what: describeLimit(over), details: [], next: '' };
+    return provider === undefined || provider.kind === 'rate-limit' ? null : providerProblem(name, provider);
+  }
+
+  #timeProblem(): Problem | null {
+    if (Date.now() < this.#deadline) return null;
+    return {
+      kind: 'policy',
+      what: 'drafting reached its time limit',
+      details: [],
+      next: 'repeat the command with a higher --max-minutes',
+    };
+  }
+
+  async #deliver(text: string): Promise<Problem | null> {
+    try {
+      await writeOutput(this.#job.output, text);
+    } catch (error) {
+      const what = `the draft is valid, but the task file cannot be written: ${(error as Error).message}`;
+      return { kind: 'missing', what, details: [], next: 'copy the kept draft to where you want it' };
+    }
+    await rm(this.#draftPath, { force: true });
+    return null;
+  }
+}
+
+function providerProblem(agent: string, { kind, message }: work.ProviderRefusal): Problem {
+  const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'has been rate-limited for too long' }[
+    kind
+  ];
+  return {
+    kind: kind === 'login' ? 'missing' : 'policy',
+    what: `agent ${agent} ${what}: ${message}`,
+    details: [],
+    next: 'fix the cause, then repeat the command',
+  };
+}

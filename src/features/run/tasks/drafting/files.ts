@@ -1,0 +1,112 @@
+/**
+ * Reads and writes the files involved when an agent drafts a task file: the user's specification, the draft in the agent's clone,
+ * and the resulting task file.
+ */
+import { constants, createReadStream } from 'node:fs';
+import { access, lstat, open, realpath, stat, writeFile } from 'node:fs/promises';
+import { basename, dirname, extname, resolve } from 'node:path';
+import type { Readable } from 'node:stream';
+import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import type { Outcome } from '../../../../platform/types.ts';
+import { decodeText } from '../read-tasks.ts';
+import type { DraftFormat } from './instructions.ts';
+
+const BYTES_MAX = 4 * 1024 * 1024; // about a million tokens
+const FORMATS: ReadonlyMap<string, DraftFormat> = new Map([
+  ['.md', 'md'],
+  ['.markdown', 'md'],
+  ['.yaml', 'yaml'],
+  ['.yml', 'yaml'],
+  ['.json', 'json'],
+]);
+
+export interface Spec {
+  readonly text: string;
+  readonly notes: readonly string[];
+}
+
+export interface Output {
+  readonly path: string;
+  readonly format: DraftFormat;
+  readonly force: boolean;
+}
+
+export async function readSpec(cwd: string, from: string): Promise<Outcome<Spec>> {
+  const shown = from === '-' ? 'on standard input' : from;
+  const unusable = (why: string, next: string): Outcome<Spec> => refuse('missing', `the specification ${shown} ${why}`, [], next);
+  let bytes: Buffer | null;
+  try {
+    bytes = await readBounded(from === '-' ? process.stdin : createReadStream(resolve(cwd, from)));
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    return unusable(code === 'ENOENT' ? 'does not exist' : `cannot be read: ${message}`, 'correct the path after --from');
+  }
+  if (bytes === null) return unusable(`has more than ${BYTES_MAX} bytes`, 'split it, and draft each part with its own --out');
+  const decoded = bytes.subarray(0, 5).toString('latin1') === '%PDF-' ? null : decodeText(bytes);
+  if (decoded === null || decoded.text.includes('\0'))
+    return unusable('is not text in UTF-8 or UTF-16', 'save or export it as Markdown or plain text');
+  const text = decoded.text.replace(/^\uFEFF+/, '').replace(/\r{1,2}\n|\r/g, '\n');
+  if (text.trim() === '') return unusable('is empty', 'describe what should be built');
+  const notes = decoded.encoding === 'windows-1252' ? [`the specification is not valid UTF-8 and is read as Windows-1252`] : [];
+  return { ok: true, value: { text: `${text.trimEnd()}\n`, notes } };
+}
+
+/** Checks that the task file can be written, before any money is spent. */
+export async function checkOutput(cwd: string, from: string, out: string, force: boolean): Promise<Outcome<Output>> {
+  const path = resolve(cwd, out);
+  const format = FORMATS.get(extname(path).toLowerCase());
+  if (format === undefined)
+    return refuse('usage', `the task file ${out} must end in .md, .yaml or .json`, [], 'use --out tasks.md');
+  const [existing, spec] = await Promise.all([path, resolve(cwd, from)].map((each) => stat(each).catch(() => null)));
+  if (existing != null && existing.ino === spec?.ino && existing.dev === spec.dev)
+    return refuse('usage', `the task file ${out} is the specification itself`, [], 'choose another file with --out');
+  if (existing?.isFile() === false) return refuse('usage', `${out} is not a regular file`, [], 'choose another file with --out');
+  if (!force && (await lstat(path).catch(() => null)) !== null)
+    return refuse('usage', `${out} already exists`, [], 'choose another file with --out, or replace it with --force');
+  try {
+    await access(`${dirname(path)}/.`, constants.W_OK);
+  } catch (error) {
+    return refuse(
+      'missing',
+      `${out} cannot be written: ${(error as Error).message}`,
+      [],
+      'create its directory, or choose another file with --out',
+    );
+  }
+  return { ok: true, value: { path, format, force } };
+}
+
+export async function writeOutput({ path, force }: Output, text: string): Promise<void> {
+  await (force ? writeAtomic(await realpath(path).catch(() => path), text) : writeFile(path, text, { flag: 'wx' }));
+}
+
+/**
+ * Reads the agent's draft. The agent controls `path` and this process is not sandboxed, so it follows no link and does not block
+ * on a pipe.
+ */
+export async function readDraft(path: string): Promise<{ readonly text: string } | { readonly error: string }> {
+  const name = basename(path);
+  const file = await open(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK).catch(() => null);
+  if (file === null) return { error: `the file ${name} was not written` };
+  try {
+    if (!(await file.stat()).isFile()) return { error: `${name} is not a regular file` };
+    const bytes = await readBounded(file.createReadStream({ autoClose: false }));
+    if (bytes === null) return { error: `${name} has more than ${BYTES_MAX} bytes` };
+    return decodeText(bytes) ?? { error: `${name} is not text in UTF-8` };
+  } finally {
+    await file.close();
+  }
+}
+
+/** Reads a stream, or returns null if it exceeds `BYTES_MAX`. */
+async function readBounded(stream: Readable): Promise<Buffer | null> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of stream as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > BYTES_MAX) return null;
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}

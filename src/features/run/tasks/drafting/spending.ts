@@ -1,0 +1,86 @@
+/** Tracks what an agent's attempts at drafting a task file have used, and applies a run's limits and the daily budget to them. */
+import type { work } from '../../../../core/contracts/index.ts';
+import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
+import { refuse } from '../../../../platform/problem.ts';
+import type { Outcome } from '../../../../platform/types.ts';
+import type { Spending } from '../../core/outcomes.ts';
+import { recordStandaloneSpending } from '../../plan/daily-budget.ts';
+
+export class DraftSpending {
+  /** In millionths of a USD. */
+  spent = 0;
+  tokens = 0;
+  /** Attempts without a known cost. */
+  unknown = 0;
+  /** Whether a part of `spent` was estimated. */
+  isEstimate = false;
+  readonly #attempts: TaskUsage['attempts'][number][] = [];
+  readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
+  readonly #agent: work.AgentSpec;
+  readonly #budgetPath: string;
+  #hasEntry: boolean;
+
+  /** `budgetPath` is the path of the daily budget's store. */
+  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, budgetPath: string) {
+    this.#spec = { run, agents: [agent], limits };
+    this.#agent = agent;
+    this.#budgetPath = budgetPath;
+    this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may be reserved
+  }
+
+  /** Returns the budget of the next attempt (null if unlimited), or a refusal that names the limit which was reached. */
+  allot(): Outcome<number | null> {
+    const { name } = this.#agent;
+    if (this.#spec.limits.costMax !== null && this.unknown > 0)
+      return refuse(
+        'policy',
+        `agent ${name} reported no cost, so the cost limit cannot be enforced`,
+        [],
+        'declare its price in skein.yaml',
+      );
+    const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
+    const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
+    const over = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);
+    if (over !== null) return refuse('policy', describeLimit(over), [], '');
+    return { ok: true, value: allotted.kind === 'go' ? allotted.budget : null };
+  }
+
+  charge({ cost: reported, tokens, durationMs, isEstimate }: Spending): void {
+    this.isEstimate ||= isEstimate === true;
+    const cost = reported ?? this.#agent.attemptPrice;
+    this.spent += cost ?? 0;
+    this.tokens += tokens ?? 0;
+    this.unknown += cost === null ? 1 : 0;
+    this.#attempts.push({ agent: this.#agent.name, cost, durationMs, endedAt: Date.now() });
+  }
+
+  /**
+   * Writes the spending to the daily budget, so that it counts even if this process is killed. `running` is the cost so far of an
+   * attempt in progress.
+   */
+  async record(running: number | null): Promise<void> {
+    const spent = this.spent + (running ?? this.#agent.attemptPrice ?? 0);
+    await this.#write(spent, Math.max(0, (this.#spec.limits.costMax ?? 0) - spent));
+  }
+
+  /** Records the total, and releases the rest of the reservation. */
+  async close(): Promise<void> {
+    await this.#write(this.spent, 0);
+  }
+
+  async #write(spent: number, open: number): Promise<void> {
+    if (spent === 0 && !this.#hasEntry) return;
+    this.#hasEntry = true;
+    await recordStandaloneSpending(this.#budgetPath, this.#spec.run, spent, open);
+  }
+}
+
+/**
+ * Describes a limit that was reached. Drafting runs one agent at a time, so an attempt's share is reported as the whole limit.
+ */
+export function describeLimit({ share, ...over }: work.Over): string {
+  return formatExceededLimit(share === true ? { ...over, scope: 'run' } : over, over.who, {
+    all: 'the draft',
+    again: 'the same command and',
+  });
+}

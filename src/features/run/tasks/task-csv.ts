@@ -1,0 +1,46 @@
+/** Splits a task list in CSV into rows, each with its line number. */
+import { CsvError, parse } from 'csv-parse/sync';
+import { RECORDS_MAX } from './core/draft.ts';
+import type { CsvReader } from './core/task-file.ts';
+
+export const readCsv: CsvReader = (text, delimiter) => {
+  if (hasTooManyRows(text, delimiter))
+    return { line: 0, what: `the file has more than ${RECORDS_MAX} rows`, todo: 'split it into several runs' };
+  const rows: { line: number; cells: string[] }[] = [];
+  let line = 1;
+  try {
+    parse(text, {
+      delimiter,
+      record_delimiter: '\n',
+      relax_column_count: true, // Linear writes rows that are shorter than its header
+      relax_quotes: true,
+      ltrim: true,
+      on_record: (cells: string[], { lines }) => {
+        rows.push({ line, cells });
+        line = lines + 1;
+        return null;
+      },
+    });
+  } catch (error) {
+    if (!(error instanceof CsvError)) throw error;
+    const what = error.code === 'CSV_QUOTE_NOT_CLOSED' ? 'a quoted value is never closed' : error.code;
+    return { line, what: `not valid CSV: ${what}`, todo: 'close the quote, and double any quote inside a value' };
+  }
+  return rows;
+};
+
+/** Checks the number of non-empty rows with a scan that is many times faster than the parser. */
+function hasTooManyRows(text: string, delimiter: string): boolean {
+  let [rows, isEmpty, startsCell] = [0, true, true];
+  for (let i = 0; i < text.length && rows <= RECORDS_MAX; i++) {
+    const char = text[i];
+    if (char === '\n' || char === delimiter) [isEmpty, startsCell] = [isEmpty || char === '\n', true];
+    else if (char !== ' ') {
+      if (isEmpty) rows++;
+      [isEmpty, startsCell] = [false, char === '"' && startsCell];
+      // Skip to the closing quote. A quote directly after it is an escaped one, and reopens the value.
+      if (startsCell && (i = text.indexOf('"', i + 1)) < 0) break;
+    }
+  }
+  return rows > RECORDS_MAX;
+}

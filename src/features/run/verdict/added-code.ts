@@ -1,0 +1,118 @@
+/**
+ * Analyses what a change adds to the code and tests, for verification. If tests fail on the old code only because a new name is
+ * missing, that proves nothing about behaviour. This file detects that case, and builds a tree with the new functions emptied on
+ * which the tests can be tried instead.
+ */
+import type { ChangedFile, FileVersion } from '../checks/io/mixed-trees.ts';
+import { baseName, isCode, isTestFile } from './core/screening/file-roles.ts';
+import { isCommentChange } from './comments-only.ts';
+import { type Emptied, emptyNewFunctions, type SourceChange } from './emptying/new-functions.ts';
+import { reportsMissingFile, missingNames } from './load-errors.ts';
+import type { Change } from './test-swap.ts';
+
+const WORD = /[\p{L}_$][\p{L}\p{N}_$]*/gu;
+const TOP_LEVEL_NAME =
+  /^(?:export\s+(?:default\s+)?)?(?:abstract\s+)?(?:class|const|let|var|enum)\s+([\w$]+)|^(?:(?:module\.)?exports\.)?([\w$]+)\s*(?::[^=\n]+)?=(?!=)/gm;
+const ASSERTION =
+  /assert|expect|should|verify|snapshot|raises|>>> |\b(?:t|c|is|require|test)\.\w+\(|\b(?:throw|raise|panic|exit|fail)\b/i;
+const EXISTENCE =
+  /\btypeof\b|\b(?:hasattr|callable|hasOwn\w*|respond_to)\b|Defined\(|['"]function['"]|\bFunction\b|Property\([^,]*\)|['"] in \w/;
+
+type Source = SourceChange & { readonly file: ChangedFile };
+
+export class AddedCode {
+  readonly #change: Change;
+  readonly #code: readonly Source[];
+  readonly #tests: readonly Source[];
+  #emptied: Promise<Emptied> | null = null;
+
+  private constructor(change: Change, sources: readonly Source[]) {
+    this.#change = change;
+    this.#code = sources.filter(({ path }) => !isTestFile(path));
+    this.#tests = sources.filter(
+      ({ path, after }) => isTestFile(path) || /#\[test\]|\/\/\/ ```|>>> |import\.meta\.vitest/.test(after),
+    );
+  }
+
+  static async read(change: Change): Promise<AddedCode> {
+    const { trees } = change;
+    const files = change.files.filter(({ path }) => isCode(path));
+    await trees.load(files.flatMap(({ before, after }) => [before, after]));
+    const sources = files.map((file) => ({
+      file,
+      path: file.path,
+      before: trees.text(file.before) ?? '',
+      after: trees.text(file.after) ?? '',
+    }));
+    return new AddedCode(change, sources);
+  }
+
+  /** False if the change modifies no non-test source file, apart from comments. */
+  get changesCode(): boolean {
+    return this.#code.some((source) => !isCommentChange(source));
+  }
+
+  /**
+   * Whether tests may have failed on the previous code only because something that the change adds did not exist yet. That is the
+   * case if their output names it as missing or, with `byNewTests`, if the new test lines use a new name. This includes tests
+   * that merely assert that a name exists, which fail without a load error.
+   */
+  async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
+    const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
+    if (reportsMissingFile(output, newFiles) || (byNewTests && newFiles.some((path) => this.addsToTests(baseName(path))))) return true;
+    const added = wordsIn(this.#code.map(addedLines));
+    const existing = wordsIn(this.#code.map(({ before }) => before));
+    const missing = missingNames(output).filter((name) => added.has(name));
+    if (missing.some((name) => !existing.has(name))) return true;
+    const used = byNewTests ? [...wordsIn(this.#tests.map(addedLines))].filter((name) => added.has(name)) : [];
+    const lookedFor = wordsIn(
+      this.#tests.flatMap((source) =>
+        addedLines(source)
+          .split('\n')
+          .filter((line) => EXISTENCE.test(line)),
+      ),
+    );
+    const declared = new Set(this.#code.flatMap(({ after }) => [...after.matchAll(TOP_LEVEL_NAME)].map((it) => it[1] ?? it[2])));
+    if (used.some((name) => (declared.has(name) || lookedFor.has(name)) && !existing.has(name))) return true;
+    const suspects = [...missing, ...used];
+    return suspects.length > 0 && (await this.#emptyFunctions()).names.some((name) => suspects.includes(name));
+  }
+
+  /** Whether the added test lines contain this text. */
+  addsToTests(text: string): boolean {
+    return this.#tests.some((source) => addedLines(source).includes(text));
+  }
+
+  /**
+   * Returns the change's tree with its new functions emptied. Returns null if there are none, or if the changed tests have no
+   * assertion and so could fail only by crashing.
+   */
+  async emptiedTree(): Promise<string | null> {
+    const { files, panics } = await this.#emptyFunctions();
+    // Any assertion in the file suffices, since a new row in a table-driven test has none of its own. But if the stubs panic,
+    // every caller fails, so the new lines themselves must assert.
+    const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
+    if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
+    const { trees, newTree } = this.#change;
+    const versions = new Map<string, FileVersion>();
+    for (const { path, file } of this.#code)
+      if (files.has(path)) versions.set(path, await trees.store(files.get(path)!, file.after!.mode));
+    return trees.edited(newTree, versions);
+  }
+
+  #emptyFunctions(): Promise<Emptied> {
+    return (this.#emptied ??= emptyNewFunctions(this.#code));
+  }
+}
+
+/** Returns the lines that occur more often in `after` than in `before`. */
+function addedLines({ before, after }: SourceChange): string {
+  const left = new Map<string, number>();
+  for (const line of before.split('\n')) left.set(line, (left.get(line) ?? 0) + 1);
+  const isAdded = (line: string): boolean => left.set(line, (left.get(line) ?? 0) - 1).get(line)! < 0;
+  return after.split('\n').filter(isAdded).join('\n');
+}
+
+function wordsIn(texts: readonly string[]): Set<string> {
+  return new Set(texts.flatMap((text) => text.match(WORD) ?? []));
+}

@@ -1,0 +1,138 @@
+/**
+ * Reads from git what screening, which decides whether a change needs review, requires besides the diff: the scripts that the
+ * checks use, and both versions of the files that are compared by content.
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import { detectChecks } from '../checks/io/detect.ts';
+import { git, type GitIo, gitOk, type GitOptions, repositoryAt } from '../workspace/io/repository/git.ts';
+import { listBlobIds } from '../workspace/io/repository/read-tree.ts';
+import type { CheckUse } from './core/screening/check-scripts.ts';
+import { isManifest } from './core/screening/file-roles.ts';
+import type { Versions } from './core/screening/manifest-changes.ts';
+import { needsContent } from './core/screening/screen.ts';
+import { readCheckUse } from '../checks/check-use.ts';
+import { judgingFiles } from './judging-files.ts';
+
+export interface ChangeContext {
+  readonly contents: ReadonlyMap<string, Versions>;
+  /** All files of the base commit. Empty unless a .gitignore file changes. */
+  readonly baseFiles: readonly string[];
+  /** The size in bytes of each new binary file. */
+  readonly sizes: ReadonlyMap<string, number>;
+  readonly use: CheckUse | null;
+  /** True if a changed source file may contain tests or expected values, or may be run by a check. */
+  readonly mayAlterChecks: boolean;
+}
+
+/** Larger than the lock file of a big monorepo, so that such a file can still be read. */
+const TEXT_BYTES_MAX = 32 * 1024 * 1024;
+/** Each file costs two processes. Files beyond this limit count as unreadable, so the change is held for review. */
+const CONTENTS_MAX = 500;
+/** The most paths to pass on one command line. */
+const GREP_PATHS_MAX = 200;
+
+export async function readChange(
+  payload: Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards'> & {
+    readonly spec: { readonly checks: readonly string[] };
+  },
+  taken: Pick<work.TakeResult, 'commit' | 'files'>,
+  io: GitIo,
+): Promise<ChangeContext> {
+  const { commonDir } = await repositoryAt(io, payload.repository);
+  const inside = { cwd: commonDir, gitDir: commonDir };
+  const base = await listBlobIds(io, inside, payload.base);
+  const treeFiles = [...base.keys()];
+  const readFile = async (path: string): Promise<string | null> =>
+    base.has(path) ? cachedText(io, inside, base.get(path)!) : null;
+  const own = [...payload.spec.checks, ...(payload.guards ?? [])].map((command) => ({ command, directory: '' }));
+  const tree = { treeFiles, readFile };
+  const { checks } = payload;
+  const areDetected = checks?.every(({ source }) => source !== 'skein.yaml checks') === true;
+  // Earlier tasks may have added checks since the run began.
+  const added = areDetected ? (await detectChecks(payload.repository, tree)).checks : [];
+  const use = checks === undefined ? null : await readCheckUse(tree, [...checks, ...added, ...own]);
+
+  const contents = new Map<string, Versions>();
+  for (const { path, status } of taken.files.filter((file) => needsContent(file.path)).slice(0, CONTENTS_MAX)) {
+    const [before, after] = await Promise.all([
+      base.has(path) ? readFile(path) : '',
+      status === 'deleted' ? '' : readBlobText(io, inside, `${taken.commit}:${path}`),
+    ]);
+    contents.set(path, { before, after });
+  }
+
+  const paths = taken.files.map(({ path }) => path);
+  const words = use?.words ?? null;
+  const mayRunInline =
+    words === null || ['pytest', 'doctest', 'sphinx-build', 'unittest', 'vitest'].some((word) => words.has(word));
+  const search = ['grep', '-q', '-F', '-e', '>>> ', '-e', 'import.meta.vitest', payload.base, taken.commit, '--', ...paths];
+  const hasInlineTests =
+    mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, inside)).code !== 1);
+  const mayAlterChecks =
+    hasInlineTests ||
+    (checks?.length === 0 && paths.some(isManifest)) ||
+    (use !== null && (await judgingFiles(io, payload, taken.files, use)).length > 0);
+  const baseFiles = paths.some((path) => path.endsWith('.gitignore')) ? treeFiles : [];
+  return { contents, baseFiles, sizes: await binarySizes(io, inside, taken), use, mayAlterChecks };
+}
+
+async function binarySizes(
+  io: GitIo,
+  inside: GitOptions,
+  { commit, files }: Pick<work.TakeResult, 'commit' | 'files'>,
+): Promise<Map<string, number>> {
+  const paths = files.flatMap(({ path, status, binary }) => (binary && status === 'added' ? [path] : []));
+  if (paths.length === 0) return new Map();
+  const ids = await listBlobIds(io, inside, commit);
+  const stdin = paths.map((path) => `${ids.get(path)}\n`).join('');
+  const sizes = (await gitOk(io, ['cat-file', '--batch-check=%(objectsize)'], { ...inside, stdin })).split('\n');
+  return new Map(paths.map((path, at) => [path, Number(sizes[at])]));
+}
+
+/** Reads both versions of the files with one git process. */
+export async function readVersions(
+  { repository, base }: Pick<work.TakePayload, 'repository' | 'base'>,
+  commit: string,
+  paths: readonly string[],
+  io: GitIo,
+): Promise<ReadonlyMap<string, Versions>> {
+  if (paths.length === 0) return new Map();
+  const { commonDir } = await repositoryAt(io, repository);
+  const inside = { cwd: commonDir, gitDir: commonDir };
+  const [before, after] = await Promise.all([listBlobIds(io, inside, base), listBlobIds(io, inside, commit)]);
+  const ids = [...new Set(paths.flatMap((path) => [before.get(path) ?? [], after.get(path) ?? []].flat()))];
+  const { bytes } = await git(io, ['cat-file', '--batch'], {
+    ...inside,
+    stdin: `${ids.join('\n')}\n`,
+    outputBytesMax: 2 * TEXT_BYTES_MAX,
+  });
+  const read = new Map<string, string>();
+  let at = 0;
+  for (const id of ids) {
+    const start = bytes.indexOf(10, at) + 1;
+    const [name, , size] = bytes.toString('latin1', at, start).split(' ');
+    if (name !== id) break; // the output was truncated
+    at = size === undefined ? start : start + Number(size) + 1; // no size means a missing object, such as a submodule's commit
+    if (size !== undefined && at <= bytes.length) read.set(id, bytes.toString('utf8', start, at - 1));
+  }
+  const versionText = (id: string | undefined): string | null => (id === undefined ? '' : (read.get(id) ?? null));
+  return new Map(paths.map((path) => [path, { before: versionText(before.get(path)), after: versionText(after.get(path)) }]));
+}
+
+async function readBlobText(io: GitIo, inside: GitOptions, object: string): Promise<string | null> {
+  const shown = await git(io, ['cat-file', 'blob', object], { ...inside, outputBytesMax: TEXT_BYTES_MAX });
+  return shown.code === 0 && !shown.outputLimit ? shown.out : null;
+}
+
+/** Caches small texts by object id, up to 16 MiB, because every task reads the same few scripts. */
+const texts = new Map<string, string>();
+const CACHED_MAX = 256;
+const CACHED_CHARS_MAX = 32 * 1024;
+
+async function cachedText(io: GitIo, inside: GitOptions, id: string): Promise<string | null> {
+  const found = texts.get(id) ?? (await readBlobText(io, inside, id));
+  if (found === null || found.length > CACHED_CHARS_MAX) return found;
+  if (texts.size >= CACHED_MAX) texts.clear();
+  texts.set(id, found);
+  return found;
+}

@@ -1,0 +1,121 @@
+/**
+ * Determines which review reasons keep a change from landing unattended, after the `allow:` setting and a person's approval are
+ * applied.
+ */
+import type { Json } from '../../../../core/kernel/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
+import { hashOfRecords } from '../../history/core/record-hash.ts';
+import { clip } from '../../core/record-size.ts';
+import { isDisproved } from './completion.ts';
+
+const REASONS_MAX = 30; // per source, such as a diff or a check; a record stores the reasons of several attempts
+const DETAIL_MAX = 500;
+const APPROVED_MAX = 100; // more than one check can report; an older reason that recurs needs approval again
+
+/**
+ * The violation that each kind of review reason becomes when several agents compete on a task. Such tasks run unattended, so a
+ * change that would need review is rejected, and the next candidate is tried.
+ */
+const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = {
+  'lock-file': 'lock-file',
+  dependency: 'lock-file',
+  ci: 'ci-file',
+  'check-config': 'outside-claim',
+  'repository-config': 'outside-claim',
+  suppression: 'suppression-added',
+  'skipped-test': 'skip-added',
+  'removed-test': 'test-disappeared',
+  'edited-test': 'test-failed',
+  unreadable: 'too-large',
+  'unusable-check': 'check-could-not-run',
+  reviewer: 'refused-by-judge',
+  quarantine: 'forbidden',
+  'new-dependency': 'forbidden',
+  'network-call': 'forbidden',
+  regeneration: 'regeneration-failed',
+  'test-specific': 'forbidden',
+  'loosened-test': 'test-failed',
+  stub: 'forbidden',
+  'stray-file': 'forbidden',
+  'special-case': 'forbidden',
+  incomplete: 'not-mended',
+};
+/**
+ * A change has at most one reason of each of these kinds. Its wording may differ between checks, so only the kind is compared.
+ */
+const SINGLE_KINDS: ReadonlySet<work.ReviewKind> = new Set(['regeneration']);
+
+/** Whether `allow:` lets this kind of change land without review. If `task` is null, only the run's setting is considered. */
+export function isAllowed(run: work.RunRecord, task: work.TaskSpec | null, kind: work.ReviewKind): boolean {
+  const allowed = [...(run.spec.allow ?? []), ...(task?.allow ?? [])];
+  // Allowing dependencies implies allowing the lock file, because a new dependency changes it.
+  return allowed.includes(kind) || (kind === 'lock-file' && allowed.includes('dependency'));
+}
+
+/**
+ * Returns every review reason of a change, allowed or not: those from its diff, from the reviewer agent and from its check
+ * (`found`).
+ */
+export function allReviewReasons(attempt: work.AttemptRecord, found: work.LandingEntry['found']): readonly work.ReviewReason[] {
+  const all = [...(attempt.review ?? []).filter((reason) => !isDisproved(reason, found)), ...(found?.review ?? [])];
+  return all.filter((reason, at) => all.findIndex((other) => isSame(reason, other)) === at);
+}
+
+/** Returns the reasons that are neither allowed nor approved. A change that could not be tested is always held. */
+export function pendingReasons(
+  run: work.RunRecord,
+  task: work.TaskSpec,
+  attempt: work.AttemptRecord,
+  found: work.LandingEntry['found'],
+): readonly work.ReviewReason[] {
+  const approved = attempt.approval?.reasons ?? [];
+  const pending = allReviewReasons(attempt, found).filter(
+    (reason) => !isAllowed(run, task, reason.kind) && !approved.some((other) => isSame(reason, other)),
+  );
+  return found?.untested === undefined ? pending : [{ kind: 'dependency', detail: `untested: ${found.untested}` }, ...pending];
+}
+
+/** Returns the attempt's approval, extended by the `reasons` that the person `by` has just accepted. */
+export function extendApproval(
+  attempt: work.AttemptRecord,
+  by: string,
+  reasons: readonly work.ReviewReason[],
+): NonNullable<work.AttemptRecord['approval']> {
+  const earlier = (attempt.approval?.reasons ?? []).filter((reason) => !reasons.some((other) => isSame(reason, other)));
+  return { by, reasons: [...earlier, ...reasons].slice(-APPROVED_MAX) };
+}
+
+/** Whether the dependencies that this change adds may be fetched from the network. */
+export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec | null, attempt?: work.AttemptRecord): boolean {
+  return run.spec.setup !== null || isAllowed(run, task, 'dependency') || attempt?.approval !== undefined;
+}
+
+/**
+ * Shortens a list of reasons to fit in a record. The omitted ones are counted by kind and hashed, so that an approval covers
+ * exactly what was found.
+ */
+export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly work.ReviewReason[] {
+  const rest = reasons.slice(REASONS_MAX);
+  const counted = [...new Set(rest.map(({ kind }) => kind))].map((kind) => {
+    const same = rest.filter((reason) => reason.kind === kind);
+    return { kind, detail: `and ${same.length} more (${hashOfRecords(same).slice(0, 12)})` };
+  });
+  const listed = reasons.slice(0, REASONS_MAX).map(({ kind, detail }) => ({
+    kind,
+    detail: detail.length <= DETAIL_MAX ? detail : `${clip(detail, DETAIL_MAX - 3)}...`,
+  }));
+  return [...listed, ...counted];
+}
+
+export function asViolations(reasons: readonly work.ReviewReason[]): work.Violation[] {
+  return reasons.map(({ kind, detail }) => ({ rule: RULE_OF_KIND[kind], detail }));
+}
+
+function isSame(a: work.ReviewReason, b: work.ReviewReason): boolean {
+  return a.kind === b.kind && (a.detail === b.detail || SINGLE_KINDS.has(a.kind));
+}
+
+/** Converts reasons to the form in which the ledger stores them. */
+export function reasonsAsJson(reasons: readonly work.ReviewReason[]): Json {
+  return reasons.map(({ kind, detail }) => ({ kind, detail }));
+}

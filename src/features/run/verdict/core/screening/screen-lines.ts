@@ -1,0 +1,91 @@
+/** Screens the lines that a diff adds and removes: conflict markers, suppressions, skips, and code that ends a test run early. */
+import type { Claims } from './claims.ts';
+import { isCode, isDocument, isTestData, isTestFile } from './file-roles.ts';
+import { LINE_MAX, marksIn } from './suppressions-and-skips.ts';
+import type { AddedLine, Patch } from './patch.ts';
+import type { ToolWords } from './tool-config.ts';
+import { clip, type ReviewReasons, type Violations } from './violations.ts';
+
+export interface Findings {
+  readonly violations: Violations;
+  readonly review: ReviewReasons;
+}
+
+const CONFLICT_MARKER = /^(<{7}|>{7})( |$)|^\|{7} /;
+/** A .txt file outside the documentation, which may well be data. */
+const PLAIN_TEXT = /^(?!(.*\/)?(docs?|documentation)\/).*\.txt$/i;
+/** About a thousand times the size of a typical change. */
+const ADDED_CHARS_MAX = 4 * 1024 * 1024;
+const SUCCESSFUL_EXIT =
+  /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/;
+const CONDITIONAL_SKIP = /\b(skip_?if|runIf|skipUnless|importorskip|XCTSkip(If|Unless)|(Dis|En)abledIf|cfg_attr)\b/i;
+const CONDITION = /(^|[\s}])(if|unless|else|elif|except|catch|case)\b/;
+/** Captures a test's name in the first or second group. */
+const TEST_DECLARATION =
+  /\b(?:def|func|fn|void|class)\s{1,4}(\w{1,200})|\b(?:it|test|describe|suite)\b.{0,200}?\(\s{0,4}['"`]([^'"`]{1,200})/;
+/** The most lines between a skip and the declaration of its test. */
+const DISTANCE_MAX = 40;
+
+/**
+ * Adds the findings of a diff to `violations` and `review`. `words` shows which tools the checks run, and a file that `claims`
+ * names explicitly is exempt from some rules.
+ */
+export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { violations, review }: Findings): void {
+  // A suppression or skip ("mark") that is removed elsewhere in the same change was moved, not added.
+  const removedMarks = new Map<string, number>();
+  for (const line of patch.removed) for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
+  const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
+  /** The path of the document in which the added lines have opened a code block, if any. */
+  let fenced: string | null = null;
+  let addedChars = 0;
+  for (const [index, line] of patch.added.entries()) {
+    const { path, text } = line;
+    const at = `${path}:${line.number}`;
+    if (text.length > LINE_MAX && isCode(path) && !isTestData(path) && !claims.names(path))
+      review.add('unreadable', `${at} is a line of ${text.length} characters`);
+    if (/^\s{0,8}(```|~~~)/.test(text)) fenced = fenced === path ? null : path;
+    if (CONFLICT_MARKER.test(text) && !isTestFile(path)) {
+      if (!isDocument(path) || PLAIN_TEXT.test(path)) violations.add('conflict-markers', at);
+      else if (fenced !== path) review.add('unreadable', `${at} is a conflict marker outside a code block`);
+    }
+    if (!claims.names(path)) addedChars += text.length + 1;
+    if (SUCCESSFUL_EXIT.test(text) && isTestFile(path) && !isTestData(path) && !claims.names(path))
+      review.add('check-config', `${at} ends the test process: ${clip(text.trim(), 120)}`);
+    for (const mark of marksIn(line, words)) {
+      const moved = removedMarks.get(mark.key) ?? 0;
+      if (moved > 0) removedMarks.set(mark.key, moved - 1);
+      else if (mark.kind === 'suppression' || !isConditionOfNewTest(patch.added, index, previousTests))
+        review.add(mark.kind, `${at} ${mark.name}: ${clip(text.trim(), 120)}`);
+    }
+  }
+  if (addedChars > ADDED_CHARS_MAX) review.add('unreadable', `the change adds ${addedChars} characters of text`);
+}
+
+/** Whether a skip is conditional and belongs to a test that the same change adds, so that no existing test is affected. */
+function isConditionOfNewTest(added: readonly AddedLine[], index: number, previousTests: ReadonlySet<string>): boolean {
+  const line = added[index]!;
+  const near = (offset: number): string | null => {
+    const other = added[index + offset];
+    return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
+  };
+  const skipLine = near(0)!;
+  if (/\bonly\b['"]?\s{0,4}[(:.]/.test(skipLine)) return false;
+  if (!CONDITIONAL_SKIP.test(skipLine) && !CONDITION.test(stripLiterals(skipLine)) && !CONDITION.test(stripLiterals(near(-1) ?? ''))) return false;
+  // An annotation precedes its test, so search forwards. A call is inside its test, so search backwards.
+  const step = /^\s*(@|#\[|\[)|\.(skipIf|runIf)\b/.test(skipLine) ? 1 : -1;
+  for (let offset = 0; Math.abs(offset) <= DISTANCE_MAX; offset += step) {
+    const text = near(offset);
+    if (text === null) return false;
+    const name = /\.(skip|todo)\s{0,4}\(/.test(text) && offset === 0 ? null : declaredName(text);
+    if (name !== null) return !previousTests.has(name);
+  }
+  return false;
+}
+
+/** Strips the strings and comments from a line. */
+const stripLiterals = (text: string): string => text.replaceAll(/(["'`]).*?\1|(\/\/|#).*/g, '');
+
+function declaredName(text: string): string | null {
+  const match = TEST_DECLARATION.exec(text.slice(0, 500));
+  return match === null ? null : (match[1] ?? match[2]!);
+}

@@ -1,0 +1,202 @@
+/**
+ * Finds new code that special-cases a literal which a test passes in. If the code then returns what that test expects, the result
+ * is hard-coded. Legitimate code also compares with words such as option names, so a word counts only if the task and the
+ * surrounding code do not mention it.
+ */
+import type { work } from '../../../../../core/contracts/index.ts';
+import { describeLine, enclosingFunction, splitSourceLines, adjacentCodeLine, type NewCode, syntaxForPath } from './new-code.ts';
+import { withoutRustTests } from './rust-tests.ts';
+import { sourceViews, type Syntax } from './source-views.ts';
+import { ReviewReasons } from './violations.ts';
+
+/** The value of a literal. For a string it is the content, without quotes. */
+type Literal = string | number;
+
+/** A line of new code that compares a value with literals, or maps literals to results in a table. */
+export interface Branch {
+  /** A message template such as `src/a.ts:12 %s: <source line>`, where `%s` is replaced by the finding. */
+  readonly description: string;
+  readonly inputs: readonly Literal[];
+  /**
+   * The literals in the constant that the branch returns. Empty for a constant such as `true` or `null`, and null for a computed
+   * value.
+   */
+  readonly result: readonly Literal[] | null;
+  /** True if the branch searches for the literal inside its input, instead of testing for equality. */
+  readonly isPartial: boolean;
+  /** The name of the enclosing function, or '' if there is none. */
+  readonly within: string;
+}
+
+/**
+ * The placeholder for a literal. A line with its literals replaced by it is the line's "shape", which the patterns below match.
+ */
+const PLACEHOLDER = '§';
+const NUMBER = String.raw`(?<![\w.])(-?\d[\d_]*(?:\.\d+)?)(?:[LlfFdn]|[uif]\d+)?(?![\w.])`;
+const DOUBLE = String.raw`"(?:[^"\\]|\\.)*"|\`[^\`]*\``;
+const LITERALS = new RegExp(String.raw`${DOUBLE}|'(?:[^'\\]|\\.)*'|${NUMBER}`, 'g');
+/** For C-like syntax. A single quote may begin a Rust lifetime, so it counts only around one character. */
+const C_LITERALS = new RegExp(String.raw`${DOUBLE}|'\\?.'|${NUMBER}`, 'g');
+
+const EQUALS_BEFORE = /(==|\bcase|\bin|\b(equals(IgnoreCase)?|eq|EqualFold|Equal|matches!)\(([\w.]+,)?)\s*(b|[[({]|§, ?)*$/;
+const EQUALS_AFTER = /^(\s*==|\.equals|(, ?§)*\]\.includes\(|(\s*\|\s*§)*\s*(=>|->))/;
+const INSIDE_BEFORE = /\b(includes|contains|starts_?with|ends_?with|Has(Pre|Suf)fix)\(([\w.]+, ?)?$/i;
+const INSIDE_AFTER = /^ in \w/;
+const SIZE_BEFORE = /(\b(length|size|count)(\(\))?|\blen\([^()]*\)|% ?§)\s*=+\s*$/;
+/** Matches a table entry that maps a literal to a literal. */
+const ENTRY = /(?<=^\s*|[{,]\s*)§\s*:\s*§(?=\s*([,}]|$))|\bput\(§, ?§\)|(?<=^\s*|\[|[\]],\s*)\[§, ?§\]/g;
+const YIELDS = /(?:\breturn\b|=>|->|\s\?\s|^\s*[\w.]+ = |\{(?= *[^ ].*\}))([^;]*?)(?:\s:\s.*|;.*|\}.*else.*)?$/;
+const WRAPPERS =
+  /\b(true|false|null|nil|None|undefined|Some|Ok|String::from|to_string|to_owned|into|vec|string|int|new \w+|(List|Optional)\.of)\b|\w+:(?!:)/gi;
+const WORD = /^[-.@_:]{0,2}[a-z][a-z_./:+-]*\d{0,3}$/i;
+/** The most lines between a test's input and its expected value. */
+const EXPECTED_LINES = 4;
+
+/**
+ * Returns the new branches on distinctive literals. `before` is the previous version of the file, and `task` the text of the
+ * task.
+ */
+export function branchesIn(file: NewCode, before: string, task: string): Branch[] {
+  const old = new Set(splitSourceLines(before).flatMap((line) => extractLiterals(line, file.syntax).literals));
+  let vocabulary: string | undefined;
+  const isDistinctive = (literal: Literal): boolean => {
+    if (typeof literal === 'number') return Math.abs(literal) > 2;
+    if (old.has(literal) || literal.length < 2 || !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))) return false;
+    if (!WORD.test(literal)) return true;
+    vocabulary ??= normalizeWords(`${task} ${before} ${file.code.join(' ')}`);
+    return !vocabulary.includes(normalizeWords(literal));
+  };
+  return file.added.flatMap((at) =>
+    comparisonsAt(file, at).flatMap((branch) => {
+      const inputs = branch.inputs.filter(isDistinctive);
+      const hasString = inputs.some((input) => typeof input === 'string');
+      if (inputs.length === 0 || (!hasString && (branch.result ?? []).length === 0)) return [];
+      const within = enclosingFunction(file, at)?.name ?? '';
+      if (!hasString && within === '') return [];
+      return { ...branch, inputs, description: describeLine(file, at, '%s'), within };
+    }),
+  );
+}
+
+/** Returns the strings of which a test file must contain one to be relevant to this branch. */
+export function searchTerms({ inputs, within }: Branch): string[] {
+  const strings = inputs.filter((input) => typeof input === 'string');
+  return strings.length > 0 ? strings : [within];
+}
+
+export interface SpecialCaseInput {
+  readonly branches: readonly Branch[];
+  /** The content of test files, and of Rust files, by path. */
+  readonly tests: ReadonlyMap<string, string>;
+}
+
+/** Returns review reasons: `test-specific` for a hard-coded result, and `special-case` for any other use of a test's input. */
+export function specialCases({ branches, tests }: SpecialCaseInput): work.ReviewReason[] {
+  const testFiles = [...tests].map(([path, content]) => {
+    const syntax = syntaxForPath(path) ?? 'javascript';
+    const lines = splitSourceLines(sourceViews(content, syntax).text);
+    const product = path.endsWith('.rs') && !/(^|\/)tests[/.]/.test(path) ? splitSourceLines(withoutRustTests(content)) : [];
+    const own = lines.map((line, at) => ((product[at] ?? '') === '' && !/^\s*(import|from|use)\b/.test(line) ? line : ''));
+    return { path, content, lines: own, literals: own.map((line) => extractLiterals(line, syntax).literals) };
+  });
+  const reasons = new ReviewReasons();
+  for (const branch of branches) {
+    const terms = searchTerms(branch);
+    const uses = testFiles
+      .filter(({ content }) => terms.some((term) => content.includes(term)))
+      .flatMap((test) => test.literals.flatMap((_, at) => matchTestLine(branch, test, at) ?? []));
+    const use = uses.find(({ isHardCoded }) => isHardCoded) ?? uses[0];
+    if (use === undefined) continue;
+    const what = use.isHardCoded ? `returns what ${use.place} expects for its input` : `singles out the input of ${use.place}`;
+    reasons.add(
+      use.isHardCoded ? 'test-specific' : 'special-case',
+      branch.description.replace('%s', () => what),
+    );
+  }
+  return reasons.done();
+}
+
+interface Test {
+  readonly path: string;
+  readonly lines: readonly string[];
+  readonly literals: readonly (readonly Literal[])[];
+}
+
+/**
+ * Returns whether line `at` of a test passes the branch's input and expects its result, or null if it does not pass the input.
+ */
+function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHardCoded: boolean; readonly place: string } | null {
+  const { inputs, result, isPartial, within } = branch;
+  const own = test.literals[at]!;
+  const isPassed = (input: string): boolean =>
+    own.some((one) => one === input || (isPartial && !WORD.test(input) && input.length > 5 && String(one).includes(input)));
+  const strings = inputs.filter((input) => typeof input === 'string');
+  const passed = strings.filter(isPassed);
+  if (strings.length > 0 ? passed.length === 0 : !inputs.every((input) => own.includes(input))) return null;
+  const place = `${test.path}:${at + 1}`;
+  const reach = strings.length > 0 ? EXPECTED_LINES : 0;
+  const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
+  const isExpected = result !== null && result.length > 0 && result.every((one) => near.includes(one) && !inputs.includes(one));
+  if (strings.length === 0) {
+    const calls = test.lines.slice(Math.max(0, at - EXPECTED_LINES), at + EXPECTED_LINES + 1);
+    return isExpected && calls.some((line) => line.includes(`${within}(`)) ? { isHardCoded: true, place } : null;
+  }
+  if (isExpected) return { isHardCoded: true, place };
+  return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3) ? { isHardCoded: false, place } : null;
+}
+
+function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'result' | 'isPartial'>[] {
+  const { shape, literals } = extractLiterals(file.text[at]!, file.syntax);
+  if (literals.length === 0) return [];
+  const placeholdersBefore = (index: number): number => shape.slice(0, index).split(PLACEHOLDER).length - 1;
+  const inputs: Literal[] = [];
+  let [isPartial, end] = [false, 0];
+  for (const { index } of shape.matchAll(/§/g)) {
+    const [before, after] = [shape.slice(0, index), shape.slice(index + 1)];
+    const isInside = INSIDE_BEFORE.test(before) || INSIDE_AFTER.test(after);
+    if (!isInside && !EQUALS_BEFORE.test(before) && !EQUALS_AFTER.test(after)) continue;
+    if (SIZE_BEFORE.test(before) || /\bfor\b|\btypeof\b/.test(before)) continue;
+    inputs.push(literals[placeholdersBefore(index)]!);
+    isPartial ||= isInside;
+    end = index + 1;
+  }
+  if (inputs.length === 0) {
+    return [...shape.matchAll(ENTRY)].flatMap(({ index }) => {
+      const [key, value] = literals.slice(placeholdersBefore(index));
+      // Skip keys that are plain words, because an ordinary object with named fields looks the same.
+      return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
+    });
+  }
+  const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
+  if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
+    return [{ inputs, isPartial, result: constantIn(YIELDS.exec(rest.shape)?.[1], rest) }];
+  const next = extractLiterals(file.text[adjacentCodeLine(file, at, 1)] ?? '', file.syntax);
+  // In Rust, the last expression of a block is its value.
+  const value = YIELDS.exec(next.shape)?.[1] ?? (file.path.endsWith('.rs') ? next.shape : undefined);
+  return [{ inputs, isPartial, result: constantIn(value, next) }];
+}
+
+interface Shape {
+  readonly shape: string;
+  readonly literals: readonly Literal[];
+}
+
+/**
+ * Returns the literals of `expression`, which is the shape of the first value in `line`. Returns null if it is not a constant.
+ */
+function constantIn(expression: string | undefined, line: Shape): Literal[] | null {
+  if (expression === undefined || !/[\w§[]/.test(expression) || /\w/.test(expression.replaceAll(WRAPPERS, ''))) return null;
+  return line.literals.slice(0, expression.split(PLACEHOLDER).length - 1);
+}
+
+function extractLiterals(line: string, syntax: Syntax): Shape {
+  const literals: Literal[] = [];
+  const shape = line.replaceAll(PLACEHOLDER, ' ').replaceAll(syntax === 'c' ? C_LITERALS : LITERALS, (token, number?: string) => {
+    literals.push(number === undefined ? token.slice(1, -1) : Number(number.replaceAll('_', '')));
+    return PLACEHOLDER;
+  });
+  return { shape, literals };
+}
+
+/** Lower-cases text and strips its punctuation, so that `--dry-run` matches `dryRun`. */
+const normalizeWords = (text: string): string => text.toLowerCase().replaceAll(/[^a-z\d\s]/g, '');

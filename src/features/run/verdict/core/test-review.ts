@@ -1,0 +1,185 @@
+/**
+ * Analyses the results of one check for a change that broke no rule: which tests the change removed, skipped or weakened, and
+ * which tests prove that it has an effect. The status `green` means passed and `red` means failed. These functions run no check
+ * and never throw.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import { hashOfRecords } from '../../history/core/record-hash.ts';
+import { clip } from '../../core/record-size.ts';
+import { testCounts, isUnstable, findRegressions } from './landing-rule.ts';
+import { pairTests } from './test-names.ts';
+
+/** The results of one check on up to three trees. */
+export interface CheckHistory {
+  /** The result without the change. */
+  readonly before: work.CheckVerdict;
+  /** The result with the change, or null if the change removes the check. */
+  readonly after: work.CheckVerdict | null;
+  /** The result of the old tests on the new code, or null if the change edits no test or they were not run. */
+  readonly previous: work.CheckVerdict | null;
+}
+
+/** A success message, which is the only sign that a check without test names or counts ran to completion. */
+const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
+
+/**
+ * Returns review reasons for tests that no longer run. `isClaimed` tells whether the task's claims (the paths that it may change)
+ * name the file of a test, or the files of all edited tests if it is given null. Such a test may be removed if its old version
+ * still passes.
+ */
+export function lostTests(
+  { before, after, previous }: CheckHistory,
+  isClaimed: (test: string | null) => boolean,
+): work.ReviewReason[] {
+  const { check } = before;
+  const was = testCounts(before);
+  if (after === null) return [{ kind: was === null ? 'check-config' : 'removed-test', detail: `${check} is no longer run` }];
+  if (!hasEnded(before) || !hasEnded(after)) return [];
+  if (was === null) {
+    const lostSuccessMessage =
+      before.status === 'green' && SUCCESS.test(before.tail) && !SUCCESS.test(after.tail + (previous?.tail ?? ''));
+    return lostSuccessMessage && testCounts(after) === null
+      ? [{ kind: 'removed-test', detail: `${check}: it no longer prints that it passed` }]
+      : [];
+  }
+  const reasons: work.ReviewReason[] = [];
+  if (before.tests === null || after.tests === null) {
+    const is = testCounts(after);
+    const missing = total(was) - total(is);
+    const previousCounts = previous === null ? null : testCounts(previous);
+    const mayBeRemoved = is !== null && previousCounts !== null && previousCounts.passed >= was.passed && previousCounts.failed === 0 && isClaimed(null);
+    if (missing > 0 && !mayBeRemoved)
+      reasons.push({
+        kind: 'removed-test',
+        detail: `${check}: ${is === null ? 'it reports no tests' : `${missing} fewer tests ran`}`,
+      });
+    if (is !== null && is.skipped > was.skipped)
+      reasons.push({ kind: 'skipped-test', detail: `${check}: ${is.skipped - was.skipped} more tests are skipped` });
+    return reasons;
+  }
+  const rerun = statesIn(before, previous);
+  for (const { before: old, after: now } of pairTests(before.tests, after.tests)) {
+    if (old === null) {
+      if (now?.state === 'fail' && after.status === 'green')
+        reasons.push({ kind: 'skipped-test', detail: `${check}: ${now.name} fails, but the check ignores it` });
+    } else if (now === null) {
+      const state = rerun.get(old.name);
+      const oldVersionPasses = state === 'pass' || (state === 'skip' && old.state === 'skip');
+      if (!oldVersionPasses || !isClaimed(old.name)) reasons.push({ kind: 'removed-test', detail: `${check}: ${old.name}` });
+    } else if (now.state === 'skip' && old.state !== 'skip')
+      reasons.push({ kind: 'skipped-test', detail: `${check}: ${old.name}` });
+  }
+  return reasons;
+}
+
+/**
+ * Describes how the old version of the tests fails on the new code, one line per failure. `unstable` lists flaky tests.
+ * `sameSettings` is true if the check's scripts and configuration are unchanged. A missed coverage threshold is then ignored,
+ * because it only shows that the new code needs the new tests.
+ */
+export function previousFailures(
+  { before, after, previous }: CheckHistory,
+  unstable: readonly string[],
+  sameSettings: boolean,
+): string[] {
+  if (previous === null || !hasEnded(before)) return [];
+  const { check } = before;
+  const flaky = new Set(unstable);
+  const current = statesIn(before, after);
+  const broken: string[] = [];
+  const masked: string[] = [];
+  const notRun: string[] = [];
+  for (const { before: old, after: now } of pairTests(before.tests, previous.tests)) {
+    if (old === null || isUnstable(check, now?.name ?? old.name, flaky)) continue;
+    const passes = current.get(old.name) === 'pass';
+    if (now?.state === 'fail') {
+      if (old.state === 'pass') broken.push(old.name);
+      else if (passes) masked.push(old.name);
+    } else if (old.state === 'pass' && now?.state !== 'pass' && passes && previous.tests !== null) notRun.push(old.name);
+  }
+  const onlyEdited = masked.length === 1 ? 'passes only in its edited version' : 'pass only in their edited version';
+  const failing = [
+    ...oneReason(broken, (names) => `${check}: the previous version of ${names} fails on the new code`),
+    ...oneReason(masked, (names) => `${check}: ${names} ${onlyEdited}`),
+  ];
+  if (failing.length > 0) return failing;
+  const isWorse = findRegressions([before], [previous], unstable).length > 0 && !(sameSettings && missesCoverageOnly(previous));
+  if (isWorse) return [`${check}: its previous version fails on the new code`];
+  if (before.tests !== null && previous.tests !== null)
+    return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
+  const [was, previousCounts, is] = [testCounts(before), testCounts(previous), after === null ? null : testCounts(after)];
+  if (was === null || flaky.has(check)) return [];
+  if (is !== null && (previousCounts?.failed ?? 0) > is.failed) return [`${check}: failing tests pass only in their edited version`];
+  return (previousCounts?.passed ?? 0) < was.passed ? [`${check}: some of its previous tests do not run on the new code`] : [];
+}
+
+/** The characters of test names in one review reason. The whole reason is clipped at 500. */
+const NAMES_CHARS_MAX = 200;
+
+/**
+ * Formats one reason for all these tests. Names that do not fit are counted and hashed, so that an approval covers exactly this
+ * set.
+ */
+function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
+  if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));
+  const sorted = tests.toSorted();
+  let names = `"${clip(sorted[0]!, NAMES_CHARS_MAX)}"`;
+  let listed = 1;
+  while (listed < sorted.length && names.length + sorted[listed]!.length <= NAMES_CHARS_MAX) names += `, "${sorted[listed++]}"`;
+  const rest = sorted.length - listed;
+  return [sentence(rest === 0 ? names : `${names} and ${rest} more (${hashOfRecords(sorted).slice(0, 12)})`)];
+}
+
+/** Evidence that a change has an effect, from the check results without it (`old`) and with it (`now`). */
+export interface Proof {
+  /** Tests that fail in `old` and pass in `now`. */
+  readonly tests: readonly string[];
+  /** Tests that pass in `now` and did not compile or load in `old`. */
+  readonly unloadable: readonly string[];
+  /** True if a check that names no tests went from failing to passing. */
+  readonly whole: boolean;
+}
+
+/** Compares a run of the tests on the old code with a run of the same tests on the new code. */
+export function findProof(old: work.CheckVerdict, now: work.CheckVerdict, unstable: readonly string[]): Proof {
+  const flaky = new Set(unstable);
+  const { check } = now;
+  if (old.status !== 'red' || flaky.has(check) || missesCoverageOnly(old)) return { tests: [], unloadable: [], whole: false };
+  const passing = pairTests(old.tests, now.tests).flatMap(({ before, after }) =>
+    after?.state === 'pass' && !isUnstable(check, after.name, flaky) ? [{ name: after.name, was: before?.state }] : [],
+  );
+  const hadLoadErrors = old.findings.some((finding) => !now.findings.includes(finding));
+  const passingTestsThatWere = (was: work.TestState | undefined): string[] => passing.flatMap((test) => (test.was === was ? [test.name] : []));
+  return {
+    tests: passingTestsThatWere('fail'),
+    unloadable: hadLoadErrors ? passingTestsThatWere(undefined) : [],
+    whole: now.status === 'green' && (now.tests === null || (old.tests === null && !hadLoadErrors)),
+  };
+}
+
+const COVERAGE =
+  /coverage[^\n]{0,120}(?:threshold|not met|not meet|not reached|fail-under)|incomplete \w+ coverage|coverage incomplete/i;
+
+/** Whether a check failed only because of a coverage threshold, with all tests passing. */
+export function missesCoverageOnly(verdict: work.CheckVerdict): boolean {
+  const counts = testCounts(verdict);
+  const allPass = counts !== null && counts.passed > 0 && counts.failed === 0;
+  return verdict.status === 'red' && allPass && verdict.findings.length === 0 && COVERAGE.test(verdict.tail);
+}
+
+/** Maps the name of each test in `before` to the state of its counterpart in `other`. */
+function statesIn(before: work.CheckVerdict, other: work.CheckVerdict | null): Map<string, work.TestState> {
+  return new Map(
+    pairTests(before.tests, other?.tests ?? null).flatMap((pair) =>
+      pair.before === null || pair.after === null ? [] : [[pair.before.name, pair.after.state] as const],
+    ),
+  );
+}
+
+function hasEnded({ status }: work.CheckVerdict): boolean {
+  return status === 'green' || status === 'red';
+}
+
+function total(counts: work.CheckVerdict['counts']): number {
+  return counts === null ? 0 : counts.passed + counts.failed + counts.skipped;
+}

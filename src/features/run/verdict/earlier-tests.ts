@@ -1,0 +1,77 @@
+/**
+ * Keeps enforcing tests after a change has edited them. A change that edits tests can land if their previous version still
+ * passes, so one task could weaken a test and the next could break what it tested. The previous version is therefore also run
+ * against the run's later changes.
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import type { Accepted } from '../checks/io/candidate.ts';
+import { isCode } from './core/screening/file-roles.ts';
+import { onlyAddsTests } from './core/screening/test-edits.ts';
+import { type Change, swapTests } from './test-swap.ts';
+import type { TrialRuns } from './trial-runs.ts';
+
+type EarlierTests = Accepted['earlier'][number];
+
+/**
+ * Each stored version costs one test run for every later change. The oldest is always kept, because it has the tests that the run
+ * started with.
+ */
+const VERSIONS_MAX = 3;
+
+/**
+ * Runs the stored test versions against the change. Returns the reasons for review, and the updated versions to store if the
+ * change lands anyway.
+ */
+export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.ReviewReason[]; earlier: EarlierTests[] }> {
+  const { tree } = runs.accepted.payload;
+  const review: work.ReviewReason[] = [];
+  const earlier: EarlierTests[] = [];
+  for (const version of runs.accepted.earlier) {
+    const use = await runs.checkUse(version.tree, version.checks);
+    const roles = new Map(version.scripts.map((path) => [path, 'settings' as const]));
+    const treeWithCode = async (code: string): Promise<string> =>
+      (await swapTests(await runs.change(version.tree, code), use, 'after', roles)).tree;
+    const trial = { wants: ({ kind }: work.CheckSpec) => kind === 'tests', blames: () => false };
+    const before = await runs.verdicts(await treeWithCode(version.reference), version.checks, trial);
+    const failures = before === null ? [] : await runs.regressions(await treeWithCode(tree), version.checks, before);
+    for (const failure of failures) review.push({ kind: 'edited-test', detail: `${failure} (edited by task ${version.task})` });
+    earlier.push(failures.length === 0 ? version : { ...version, reference: tree, isOutdated: true });
+  }
+  return { review, earlier };
+}
+
+export interface TestEdit {
+  readonly change: Change;
+  /** The checks before the change. */
+  readonly checks: readonly work.CheckSpec[];
+  /** The tree with the new code and the previous tests. */
+  readonly restored: string;
+  /** Changed files that are classified as code, but that a check runs or reads. */
+  readonly operands: readonly string[];
+}
+
+/**
+ * Adds the tests that this change replaces to `earlier`, unless it only adds tests or the newest stored version already has them.
+ */
+export async function withReplacedTests(
+  runs: TrialRuns,
+  earlier: readonly EarlierTests[],
+  { change, checks, restored, operands }: TestEdit,
+): Promise<readonly EarlierTests[]> {
+  const { trees, oldTree, newTree } = change;
+  const edited = restored === newTree ? [] : await trees.changes(restored, newTree);
+  await trees.load(edited.flatMap(({ before, after }) => [before, after]));
+  const scripts = operands.filter(isCode);
+  const replaced = new Set([
+    ...scripts,
+    ...edited.flatMap(({ path, before, after }) =>
+      onlyAddsTests(path, before === null ? null : (trees.text(before) ?? ''), trees.text(after)) ? [] : [path],
+    ),
+  ]);
+  if (replaced.size === 0 || !checks.some(({ kind }) => kind === 'tests')) return earlier;
+  const newest = earlier.at(-1);
+  const mayCover = newest?.isOutdated === false && scripts.every((path) => newest.scripts.includes(path));
+  if (mayCover && !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))) return earlier;
+  const version = { task: runs.accepted.payload.task, tree: oldTree, checks, scripts, reference: newTree, isOutdated: false };
+  return [...(earlier.length < VERSIONS_MAX ? earlier : earlier.toSpliced(1, 1)), version];
+}

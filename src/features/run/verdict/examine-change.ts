@@ -1,0 +1,241 @@
+/**
+ * Examines a change whose checks pass. It runs the previous tests against the new code, to find weakened tests that need review.
+ * It also runs the new tests and the task's checks against the previous code, to find evidence that verifies the change. All runs
+ * use the verdict cache.
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../runtime/embedded/index.ts';
+import { type Accepted, type ChangedFile, type Checks, checksStyle, type Examined, inspectsFiles, isSetAside, type Verdict } from '../checks/io/index.ts';
+import type { CheckUse } from './core/screening/check-scripts.ts';
+import { compileClaims } from './core/screening/claims.ts';
+import { mayBeCode } from './core/screening/ambiguous-files.ts';
+import { baseName } from './core/screening/file-roles.ts';
+import { type CheckHistory, lostTests, missesCoverageOnly, previousFailures } from './core/test-review.ts';
+import { newSuppressions } from './core/scanner-results.ts';
+import { stillFailing } from './core/task-wording.ts';
+import { testTitle } from './core/test-names.ts';
+import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
+import { judgingFiles } from './judging-files.ts';
+import { Proof } from './prove-change.ts';
+import { reachedExits } from './reached-exits.ts';
+import { type Change, type Swapped, swapTests } from './test-swap.ts';
+import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
+
+const FILES_NAMED = 3;
+
+export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
+  const { single } = accepted.payload;
+  const runs = new TrialRuns(checks, accepted, io);
+  const suppressed = accepted.compared.flatMap(({ before, after }) => newSuppressions(before, after));
+  if (single !== undefined) {
+    const examined = await new Examination(runs, single).run();
+    return { ...examined, review: [...suppressed, ...examined.review] };
+  }
+  const lost = accepted.compared.flatMap(({ before, after }) =>
+    before === null || isSetAside(before) ? [] : lostTests({ before, after, previous: null }, () => false),
+  );
+  const { review, earlier } = await runEarlierTests(runs);
+  return { review: [...suppressed, ...lost, ...review], verifiedBy: [], newTests: [], flaky: runs.flaky, earlier };
+}
+
+function editedTests(failures: readonly string[], files: readonly ChangedFile[]): work.ReviewReason[] {
+  const paths = files.map(({ path }) => path).toSorted();
+  const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
+  const edited = `${paths.slice(0, FILES_NAMED).join(', ')}${more}`;
+  return failures.map((failure) => ({ kind: 'edited-test', detail: `${failure} (edited: ${edited})` }));
+}
+
+type SingleChange = NonNullable<work.CheckPayload['single']>;
+
+class Examination {
+  readonly #runs: TrialRuns;
+  readonly #accepted: Accepted;
+  readonly #single: SingleChange;
+  #change: Promise<Change> | null = null;
+
+  constructor(runs: TrialRuns, single: SingleChange) {
+    this.#runs = runs;
+    this.#accepted = runs.accepted;
+    this.#single = single;
+  }
+
+  async run(): Promise<Examined> {
+    const { compared, guards } = this.#accepted;
+    const pairs = [
+      ...compared.flatMap(({ before, after }) => (before === null || isSetAside(before) ? [] : [{ before, after }])),
+      // For a landed task's check, the only known baseline is that it passed.
+      ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
+    ];
+    // The checks under their current names, but with their previous commands.
+    const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
+    const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
+    const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
+    const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
+    const befores = pairs.map(({ before }) => before);
+    const previous =
+      restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, befores, specs);
+    const histories = pairs.map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
+
+    const failures = previous === null ? [NOT_INSTALLED] : histories.flatMap((history) => this.#failures(history, restored));
+    const weakened = editedTests(failures, edited);
+    const others = pairs.flatMap(({ before }) => (checksStyle(before.spec.command) ? [] : [before]));
+    if (use !== null && weakened.length === 0) weakened.push(...(await this.#withOtherRoles(use, specs, others)));
+    const isClaimed = await this.#claimPredicate(restored);
+    const earlierResult = await runEarlierTests(this.#runs);
+    const review = [
+      ...weakened,
+      ...earlierResult.review,
+      ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
+      ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
+      ...histories.flatMap((history) => lostTests(history, isClaimed)),
+    ];
+    let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
+    // Store the replaced tests only if they still pass. Approving a change that fails them means that they are abandoned.
+    if (use !== null && weakened.length === 0) {
+      const change = await this.#readChange();
+      const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
+      earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
+    }
+    const proof = new Proof(this.#runs, () => this.#readChange());
+    const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
+    const { asked } = this.#single;
+    const tests = compared.flatMap(({ before, after }) =>
+      before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
+    );
+    if (asked !== undefined) review.push(...stillFailing(asked, tests, this.#unstable));
+    return { review, ...evidence, flaky: this.#runs.flaky, earlier };
+  }
+
+  get #unstable(): readonly string[] {
+    return this.#runs.unstable;
+  }
+
+  #failures(history: CheckHistory & { readonly before: Verdict }, restored: Swapped | null): string[] {
+    const { before, after, previous } = history;
+    const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
+    if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
+      return failures;
+    // The check failed before and passes only with the edits. Without named tests, only a code change counts as a fix. An edited
+    // script is trusted if it now reports named tests.
+    const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
+    const isUnnamed = before.tests === null || before.findings.length > 0;
+    const passesOnlyEdited = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
+    const isExcused = missesCoverageOnly(previous) || this.#unstable.includes(before.check);
+    return passesOnlyEdited && !isExcused ? [`${before.check}: it passes only in its edited version`] : [];
+  }
+
+  /**
+   * Runs the previous tests again, with the opposite classification for files that could be either code or part of the checks.
+   */
+  async #withOtherRoles(
+    use: CheckUse,
+    specs: readonly work.CheckSpec[],
+    befores: readonly Verdict[],
+  ): Promise<work.ReviewReason[]> {
+    const change = await this.#readChange();
+    const files = change.files.map(({ path, before }) => ({
+      path,
+      status: before === null ? ('added' as const) : ('modified' as const),
+    }));
+    const { repository } = this.#accepted.payload;
+    const judging = await judgingFiles(this.#runs.io, { repository, base: change.oldTree }, files, use);
+    const code = files.flatMap(({ path }) => (mayBeCode(path, use) ? [path] : []));
+    for (const [paths, role] of [[code, 'code'] as const, [judging, 'settings'] as const]) {
+      if (paths.length === 0) continue;
+      const { tree, tests, settings } = await swapTests(change, use, 'after', new Map(paths.map((path) => [path, role])));
+      if (tree === change.oldTree || tree === change.newTree) continue;
+      const failures = await this.#runs.regressions(tree, specs, new Map(befores.map((before) => [before.check, before])));
+      if (failures.length > 0) return editedTests(failures, [...tests, ...settings]);
+    }
+    return [];
+  }
+
+  /** Runs the previous tests against the new code. Returns null if the tree's dependencies cannot be installed. */
+  async #runPrevious(
+    restored: Swapped,
+    befores: readonly Verdict[],
+    specs: readonly work.CheckSpec[],
+  ): Promise<Map<string, Verdict> | null> {
+    const byName = new Map(befores.map((before) => [before.check, before]));
+    if (restored.tree === (await this.#readChange()).oldTree) return byName;
+    const sameSettings = restored.settings.length === 0;
+    return this.#runs.verdicts(restored.tree, specs, {
+      // Skip style checks, since the formatting of the previous tests says nothing about the new code.
+      wants: ({ name, command }) => /^(?:green|red)$/.test(byName.get(name)!.status) && !(sameSettings && checksStyle(command)),
+      before: (check) => byName.get(check),
+      blames: (previous) => {
+        const history = { before: byName.get(previous.check)!, after: null, previous };
+        return previousFailures(history, [...this.#unstable, ...(previous.flaky ?? [])], sameSettings).length > 0;
+      },
+    });
+  }
+
+  /**
+   * Finds task checks that pass only because the change edited their files. They have no baseline, so they run on the parent
+   * commit, but only if their previous version fails on the new code.
+   */
+  async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
+    const own = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
+    if (own.length === 0) return [];
+    const specs = [...shared, ...own.map(({ spec }) => spec)];
+    const restored = await this.#swap(this.#single.parent, specs, 'after');
+    if (restored.tree === this.#accepted.payload.tree) return [];
+    const previous = await this.#runs.verdicts(restored.tree, specs, {
+      wants: (spec) => !shared.includes(spec),
+      blames: ({ status }) => status === 'red',
+    });
+    const failing = own.filter(({ check }) => (previous?.get(check)?.status ?? 'green') !== 'green');
+    if (failing.length === 0) return [];
+    const wants = (spec: work.CheckSpec): boolean => failing.some((one) => one.spec === spec);
+    const parent = await this.#runs.verdicts((await this.#readChange()).oldTree, specs, { wants, blames: () => false });
+    const use = await this.#runs.checkUse(this.#single.parent, specs);
+    const rewritten = [...restored.tests, ...restored.settings].filter(
+      ({ path, before }) => before !== null && !mayBeCode(path, use),
+    );
+    const failures = failing.flatMap((after) => {
+      const before = parent?.get(after.check);
+      if (before === undefined) return [];
+      if (before.status !== 'green' && before.tests === null) {
+        // A selected test or a package script may simply be new. Report only an existing script that the check names and the
+        // change rewrote.
+        const isRewritten = rewritten.some(({ path }) => after.spec.command.split(/\s+(?:\.\/)?|^\.\//).includes(path));
+        return isRewritten && after.tests === null ? [`${after.check}: it passes only in its edited version`] : [];
+      }
+      return previousFailures(
+        { before, after, previous: previous!.get(after.check)! },
+        this.#unstable,
+        restored.settings.length === 0,
+      );
+    });
+    return editedTests(failures, [...restored.tests, ...restored.settings]);
+  }
+
+  /**
+   * Returns a test of whether the task's claims explicitly name the file that contained a given test. If that file is unknown,
+   * they must name every restored file.
+   */
+  async #claimPredicate(restored: Swapped | null): Promise<(test: string | null) => boolean> {
+    const claims = compileClaims(this.#single.claims);
+    const files = [...(restored?.tests.filter(({ before }) => before !== null) ?? []), ...(restored?.settings ?? [])];
+    if (!files.some(({ path }) => claims.names(path))) return () => false;
+    const { trees } = await this.#readChange();
+    await trees.load(files.map(({ before }) => before));
+    return (test) => {
+      const title = test === null ? undefined : testTitle(test);
+      const byPath = files.filter(({ path }) => test?.includes(baseName(path)) === true);
+      const byText = files.filter(({ before }) => title !== undefined && trees.text(before)?.includes(title) === true);
+      return ([byPath, byText].find((found) => found.length > 0) ?? files).every(({ path }) => claims.names(path));
+    };
+  }
+
+  /** Combines one side's code with the other side's tests. `checksTree` is the commit or tree that defines `specs`. */
+  async #swap(checksTree: string, specs: readonly work.CheckSpec[], codeSide: 'before' | 'after'): Promise<Swapped> {
+    return swapTests(await this.#readChange(), await this.#runs.checkUse(checksTree, specs), codeSide);
+  }
+
+  #readChange(): Promise<Change> {
+    const read = async (): Promise<Change> =>
+      this.#runs.change(await (await this.#runs.trees()).readTreeId(this.#single.parent), this.#accepted.payload.tree);
+    return (this.#change ??= read());
+  }
+}

@@ -1,0 +1,292 @@
+/**
+ * Finds evidence that verifies a change: a test or task check that runs and fails without the change, and passes with it. A test
+ * that failed without the change only because it could not load, or used a new name, is "unproven". It counts only if it also
+ * fails when the new functions are emptied (made to return at once).
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import { type VerdictWithSpec, type Examined, inspectsFiles, isSetAside, testsInState, type Verdict } from '../checks/io/index.ts';
+import { isLockFile, isManifest } from './core/screening/file-roles.ts';
+import { testCounts } from './core/landing-rule.ts';
+import { pairTests, testTitle } from './core/test-names.ts';
+import { type CheckHistory, missesCoverageOnly, findProof } from './core/test-review.ts';
+import { AddedCode } from './added-code.ts';
+import { hasCompileError } from './load-errors.ts';
+import { type Change, swapTests } from './test-swap.ts';
+import type { TrialRuns } from './trial-runs.ts';
+
+/**
+ * A regression test may hang on the old code. Its timeout is this multiple of its duration on the new code, but at least the
+ * minimum below.
+ */
+const OLD_CODE_TIME_FACTOR = 10;
+const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
+/** A test that starts passing although no code changed is probably flaky, so it must repeat that result this many times. */
+const ROUNDS_WITHOUT_CODE = 4;
+/** Used in place of a test name to mean the whole check. */
+const WHOLE_CHECK = '';
+
+export type Evidence = Pick<Examined, 'verifiedBy' | 'newTests'>;
+
+export class Proof {
+  readonly #runs: TrialRuns;
+  readonly #change: () => Promise<Change>;
+  /** The unproven tests of each check: those that pass with the change, but gave no meaningful result without it. */
+  readonly #unproven = new Map<string, Set<string>>();
+  #added: Promise<AddedCode> | null = null;
+
+  constructor(runs: TrialRuns, change: () => Promise<Change>) {
+    this.#runs = runs;
+    this.#change = change;
+  }
+
+  /** Tries each kind of evidence in turn. `histories` covers the checks whose previous version could be run on the new code. */
+  async find(histories: readonly CheckHistory[], changesTests: boolean): Promise<Evidence> {
+    const steps = [() => this.#repaired(histories), () => this.#onOldCode(changesTests), () => this.#onEmptiedCode()];
+    for (const step of steps) {
+      const verifiedBy = await step();
+      if (verifiedBy.length > 0) return { verifiedBy, newTests: [] };
+    }
+    return { verifiedBy: [], newTests: [...this.#unproven].flatMap(([check, tests]) => qualifiedNames(check, [...tests])) };
+  }
+
+  /** Finds tests that failed in the baseline and now pass, in their previous version too. */
+  async #repaired(histories: readonly CheckHistory[]): Promise<string[]> {
+    const { compared, payload } = this.#runs.accepted;
+    const found: string[] = [];
+    for (const { before, after, previous } of histories) {
+      const pair = compared.find((one) => one.after !== null && one.after === after);
+      if (pair === undefined) continue;
+      const now = pair.after!;
+      const { tests, unloadable, whole } = findProof(before, previous ?? now, this.#runs.unstable);
+      const isWhole = whole && now.status === 'green';
+      if (now.spec.kind !== 'tests' && now.tests === null) {
+        if (isWhole && payload.mends.includes(now.check)) found.push(now.check);
+        continue;
+      }
+      const passing = [...tests, ...unloadable].filter((test) => now.tests?.[test] === 'pass');
+      if (passing.length === 0 && !isWhole) continue;
+      const ran = await this.#ranAndFailed(before, now, false, passing);
+      found.push(...qualifiedNames(now.check, await this.#reproduced(now.check, ran)));
+    }
+    return found;
+  }
+
+  /**
+   * Returns the tests that again fail on the old tree and pass on the new one. The baseline may be hours old or from a busy
+   * machine.
+   */
+  async #reproduced(check: string, tests: readonly string[]): Promise<readonly string[]> {
+    if (tests.length === 0) return [];
+    const { compared } = this.#runs.accepted;
+    const { oldTree, newTree } = await this.#change();
+    const sides = [
+      { tree: oldTree, specs: compared.flatMap(({ before }) => (before === null ? [] : { ...before.spec, name: before.check })) },
+      { tree: newTree, specs: compared.flatMap(({ after }) => after?.spec ?? []) },
+    ];
+    const rounds = (await this.#addedCode()).changesCode ? 1 : ROUNDS_WITHOUT_CODE;
+    let stable = tests;
+    for (let run = 0; run < 2 * rounds && stable.length > 0; run += 1) {
+      const { tree, specs } = sides[run % 2]!;
+      const verdicts = await this.#runs.verdicts(tree, specs, {
+        wants: ({ name }) => name === check,
+        blames: () => false,
+        again: true,
+      });
+      const verdict = verdicts?.get(check);
+      if (verdict === undefined) return [];
+      const { after } = compared.find((one) => one.after?.check === check)!;
+      const states = new Map(pairTests(after!.tests, verdict.tests).map((pair) => [pair.before?.name, pair.after?.state]));
+      states.set(WHOLE_CHECK, verdict.status === 'green' ? 'pass' : 'fail');
+      stable = stable.filter((test) => states.get(test) === (run % 2 === 0 ? 'fail' : 'pass'));
+    }
+    this.#runs.flaky.push(
+      ...qualifiedNames(
+        check,
+        tests.filter((test) => !stable.includes(test)),
+      ),
+    );
+    return stable;
+  }
+
+  async #onOldCode(changesTests: boolean): Promise<string[]> {
+    const { compared, payload, taskChecks } = this.#runs.accepted;
+    const inspectingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [spec] : []));
+    const executingChecks = taskChecks.flatMap(({ spec }) => (inspectsFiles(spec.command) ? [] : [spec]));
+    if (changesTests || executingChecks.length > 0) {
+      // Run the new tests and scripts on the old code, so that nothing fails merely because its file is new.
+      const shared = this.#sharedSpecs();
+      const all = [...shared, ...executingChecks];
+      const swapped = await swapTests(await this.#change(), await this.#runs.checkUse(payload.tree, all), 'before');
+      if (swapped.tree !== payload.tree) {
+        const hasNewTests = swapped.tests.length > 0;
+        const found = await this.#failingTaskChecks(swapped.tree, all, executingChecks, hasNewTests);
+        if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
+        if (found.length > 0) return found;
+        // Tests inside a new source file cannot be separated from it, so they stay unproven.
+        if (changesTests && !hasNewTests)
+          for (const { before, after } of compared)
+            if (before?.status === 'green' && before.tests !== null && after !== null)
+              this.#keepUnproven(after.check, this.#newPassing(after, null));
+      }
+    }
+    if (inspectingChecks.length === 0) return [];
+    const { oldTree, files } = await this.#change();
+    // A check that names no changed file may inspect build output, so the run's checks must run first.
+    const needsBuild = inspectingChecks.some(({ command }) => !files.some(({ path }) => command.includes(path)));
+    const builders = needsBuild ? compared.flatMap(({ before }) => before?.spec ?? []) : [];
+    return this.#failingTaskChecks(oldTree, [...builders, ...inspectingChecks], inspectingChecks, false);
+  }
+
+  async #failingTaskChecks(
+    tree: string,
+    all: readonly work.CheckSpec[],
+    own: readonly work.CheckSpec[],
+    hasNewTests: boolean,
+  ): Promise<string[]> {
+    if (own.length === 0) return [];
+    const runsTests = ({ kind, command }: work.CheckSpec): boolean => kind === 'tests' && !inspectsFiles(command);
+    const verdicts = await this.#runs.verdicts(tree, all, {
+      wants: (spec) => own.includes(spec),
+      blames: ({ check, status }) => status === 'red' && runsTests(this.#currentVerdict(check).spec),
+    });
+    const found: string[] = [];
+    for (const old of verdicts?.values() ?? []) {
+      // A null exit code means that it was killed, timed out or never started, which is no evidence.
+      if (old.exitCode === null || old.exitCode === 0 || this.#runs.unstable.some((test) => test.startsWith(old.check))) continue;
+      const now = this.#currentVerdict(old.check);
+      if (!runsTests(now.spec) || (await this.#ranAndFailed(old, now, hasNewTests)).length > 0) found.push(old.check);
+    }
+    return found;
+  }
+
+  /** Finds new or edited tests that fail twice on the old code. */
+  async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
+    const setAside = this.#runs.accepted.compared.flatMap(({ before }) =>
+      before !== null && isSetAside(before) ? [before.check] : [],
+    );
+    const verdicts = await this.#runs.verdicts(tree, specs, {
+      wants: ({ name, kind }) => kind === 'tests' && !setAside.includes(name),
+      blames: (old) => this.#failures(old, this.#currentVerdict(old.check)).length > 0,
+    });
+    const found: string[] = [];
+    for (const old of verdicts?.values() ?? [])
+      found.push(...qualifiedNames(old.check, await this.#ranAndFailed(old, this.#currentVerdict(old.check), true)));
+    return found;
+  }
+
+  /**
+   * Returns the tests that pass in `now` and really ran and failed in `old`. Those without a meaningful result in `old` are
+   * recorded as unproven. A non-empty `only` restricts both to those names.
+   */
+  async #ranAndFailed(
+    old: Verdict,
+    now: VerdictWithSpec,
+    hasNewTests: boolean,
+    only: readonly string[] = [],
+  ): Promise<readonly string[]> {
+    if (old.exitCode === null || missesCoverageOnly(old) || (old.status === 'green' && old.tests === null)) return [];
+    const wanted = (tests: readonly string[]): string[] => tests.filter((test) => only.length === 0 || only.includes(test));
+    const failed = wanted(this.#failures(old, now));
+    if (failed.length > 0 && (await this.#hasRun(old, failed.includes(WHOLE_CHECK), hasNewTests))) return failed;
+    const isRepaired = old.status !== 'green' && now.status === 'green';
+    const absent = now.tests !== null ? this.#newPassing(now, old) : isRepaired ? [WHOLE_CHECK] : [];
+    this.#keepUnproven(now.check, [...failed, ...wanted(absent)]);
+    return [];
+  }
+
+  /** Returns false if the failures in `old` may be caused only by missing code, names or packages. */
+  async #hasRun(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
+    const output = await this.#readOutput(old);
+    const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
+    if (changesPackages && isWhole && hasNewTests) return false;
+    if ((changesPackages || (isWhole && testCounts(old) === null)) && hasCompileError(output)) return false;
+    return !(await (await this.#addedCode()).mayExplainFailure(output, hasNewTests));
+  }
+
+  /** Returns the tests that pass in `now`, but passed neither in the baseline nor in `old`. */
+  #newPassing(now: VerdictWithSpec, old: Verdict | null): string[] {
+    const before = this.#runs.accepted.compared.find(({ after }) => after === now)?.before ?? null;
+    const known = new Set([...passingToo(before, now), ...passingToo(old, now)]);
+    return testsInState(now, 'pass').filter((test) => !known.has(test));
+  }
+
+  #keepUnproven(check: string, tests: readonly string[]): void {
+    const unstable = new Set(this.#runs.unstable);
+    const stable = tests.filter((test) => !unstable.has(qualifiedNames(check, [test])[0]!));
+    if (stable.length > 0) this.#unproven.set(check, new Set([...(this.#unproven.get(check) ?? []), ...stable]));
+  }
+
+  /** Returns the tests that pass in `now` and are reported as failed in `old`, excluding files that failed to load. */
+  #failures(old: Verdict, now: Verdict): readonly string[] {
+    const { tests, whole } = findProof(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
+    const ran = tests.filter((test) => !old.findings.some((finding) => finding.startsWith(`${test}: `)));
+    if (tests.length > 0 || !whole) return ran;
+    const loads = old.findings.every((finding) => now.findings.includes(finding));
+    return loads && (testCounts(now) === null || (testCounts(old)?.failed ?? 0) > 0) ? [WHOLE_CHECK] : [];
+  }
+
+  /** Finds unproven tests that run and fail, twice, when the new functions are emptied. */
+  async #onEmptiedCode(): Promise<string[]> {
+    if (this.#unproven.size === 0) return [];
+    const added = await this.#addedCode();
+    const tree = await added.emptiedTree();
+    if (tree === null) return [];
+    const { taskChecks } = this.#runs.accepted;
+    const proved = (emptied: Verdict): string[] =>
+      this.#failures(emptied, this.#currentVerdict(emptied.check)).filter((test) => this.#unproven.get(emptied.check)!.has(test));
+    const verdicts = await this.#runs.verdicts(tree, [...this.#sharedSpecs(), ...taskChecks.map(withTrialTimeout)], {
+      wants: ({ name }) => this.#unproven.has(name),
+      blames: (emptied) => proved(emptied).length > 0,
+    });
+    const found: string[] = [];
+    for (const emptied of verdicts?.values() ?? []) {
+      const tests = proved(emptied);
+      const isOwn = taskChecks.some(({ check }) => check === emptied.check);
+      if (tests.includes(WHOLE_CHECK)) {
+        // A failure of the whole check needs more support. The script may have stopped at a linter, or existing tests may fail
+        // because existing code calls the new functions.
+        const output = await this.#readOutput(emptied);
+        const ran = testCounts(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
+        const { failing = [] } = emptied;
+        if (!ran || !(isOwn || failing.length === 0 || failing.some((test) => added.addsToTests(testTitle(test))))) continue;
+      }
+      found.push(...qualifiedNames(emptied.check, isOwn && tests.length > 0 ? [WHOLE_CHECK] : tests));
+    }
+    return found;
+  }
+
+  #sharedSpecs(): work.CheckSpec[] {
+    return this.#runs.accepted.compared.flatMap(({ after }) => (after === null ? [] : withTrialTimeout(after)));
+  }
+
+  /** Returns a check's verdict on the changed tree. */
+  #currentVerdict(check: string): VerdictWithSpec {
+    const { compared, taskChecks } = this.#runs.accepted;
+    return [...compared.flatMap(({ after }) => after ?? []), ...taskChecks].find((verdict) => verdict.check === check)!;
+  }
+
+  #addedCode(): Promise<AddedCode> {
+    return (this.#added ??= this.#change().then((change) => AddedCode.read(change)));
+  }
+
+  /** Returns a verdict's full output, or only its tail if the output is no longer stored. */
+  async #readOutput({ output, tail }: Verdict): Promise<string> {
+    const whole = output === null ? null : await this.#runs.io.blobs.get(output).catch(() => null);
+    return whole?.toString('utf8') ?? tail;
+  }
+}
+
+function withTrialTimeout({ spec, durationMs }: VerdictWithSpec): work.CheckSpec {
+  return { ...spec, timeout: Math.min(spec.timeout, Math.max(OLD_CODE_TIMEOUT_MS_MIN, OLD_CODE_TIME_FACTOR * durationMs)) };
+}
+
+/** Returns the tests that passed in `other`, under their names in `now`. */
+function passingToo(other: Verdict | null, now: Verdict): string[] {
+  return pairTests(other?.tests ?? null, now.tests).flatMap(({ before, after }) =>
+    before?.state === 'pass' ? (after?.name ?? []) : [],
+  );
+}
+
+function qualifiedNames(check: string, tests: readonly string[]): string[] {
+  return tests.map((test) => (test === WHOLE_CHECK ? check : `${check}: ${test}`));
+}

@@ -1,0 +1,87 @@
+/**
+ * Runs checks on trees that combine the code of one version with the tests of another, for verifying a change. All runs use the
+ * verdict cache.
+ */
+import type { work } from '../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../runtime/embedded/index.ts';
+import { type Accepted, type Checks, runChecks, TreeEditor, type Verdict } from '../checks/io/index.ts';
+import { readTree } from '../workspace/io/repository/read-tree.ts';
+import type { CheckUse } from './core/screening/check-scripts.ts';
+import { previousFailures } from './core/test-review.ts';
+import { readCheckUse } from '../checks/check-use.ts';
+import type { Change } from './test-swap.ts';
+
+export interface Trial {
+  readonly wants: (spec: work.CheckSpec) => boolean;
+  /** Whether a verdict must be confirmed by a rerun before it counts. */
+  readonly blames: (verdict: Verdict) => boolean;
+  /** The verdict to compare with. An unstable test that passed there is rerun if it fails. */
+  readonly before?: (check: string) => Verdict | undefined;
+  /** If true, cached verdicts are ignored. */
+  readonly again?: boolean;
+}
+
+export class TrialRuns {
+  readonly accepted: Accepted;
+  readonly io: ActivityIo;
+  readonly flaky: string[] = [];
+  readonly #checks: Checks;
+  readonly #persistent = new Set<string>();
+  #trees: Promise<TreeEditor> | null = null;
+
+  constructor(checks: Checks, accepted: Accepted, io: ActivityIo) {
+    this.#checks = checks;
+    this.accepted = accepted;
+    this.io = io;
+  }
+
+  /** The unstable and flaky checks and tests, whose failures do not count against the change. */
+  get unstable(): readonly string[] {
+    return [...this.accepted.unstable, ...this.flaky].filter((name) => !this.#persistent.has(name));
+  }
+
+  trees(): Promise<TreeEditor> {
+    return (this.#trees ??= TreeEditor.open(this.io, this.#checks.options.places, this.accepted.payload));
+  }
+
+  async change(oldTree: string, newTree: string): Promise<Change> {
+    const trees = await this.trees();
+    const verdicts = this.accepted.compared.flatMap(({ before, after }) => [before ?? [], after ?? []].flat());
+    return { trees, oldTree, newTree, files: await trees.changes(oldTree, newTree), verdicts };
+  }
+
+  /** Returns the scripts, files and tools that these checks use in a commit or tree. */
+  async checkUse(tree: string, specs: readonly work.CheckSpec[]): Promise<CheckUse> {
+    return readCheckUse(await readTree(this.io, this.accepted.payload.repository, tree), specs);
+  }
+
+  /** Runs the checks on `tree` and returns the verdicts by check name, or null if its dependencies cannot be installed. */
+  async verdicts(tree: string, specs: readonly work.CheckSpec[], trial: Trial): Promise<Map<string, Verdict> | null> {
+    const { payload, unstable } = this.accepted;
+    const request = { ...trial, checks: specs, serial: payload.serial, unstable };
+    const { results, problem } = await runChecks(this.#checks, { ...payload, tree }, request, this.io);
+    for (const { verdict } of results) {
+      this.flaky.push(...(verdict.flaky ?? []));
+      for (const name of verdict.persistent ?? []) this.#persistent.add(name);
+    }
+    return problem === null ? new Map(results.map(({ verdict }) => [verdict.check, verdict])) : null;
+  }
+
+  /** Lists what passed in `before` and fails on `tree`, one line each. Checks without a verdict in `before` are not run. */
+  async regressions(tree: string, specs: readonly work.CheckSpec[], before: ReadonlyMap<string, Verdict>): Promise<string[]> {
+    const failures = (previous: Verdict): string[] =>
+      previousFailures(
+        { before: before.get(previous.check)!, after: null, previous },
+        [...this.unstable, ...(previous.flaky ?? [])],
+        true,
+      );
+    const verdicts = await this.verdicts(tree, specs, {
+      wants: ({ name }) => /^(?:green|red)$/.test(before.get(name)?.status ?? ''),
+      blames: (verdict) => failures(verdict).length > 0,
+      before: (check) => before.get(check),
+    });
+    return verdicts === null ? [NOT_INSTALLED] : [...verdicts.values()].flatMap(failures);
+  }
+}
+
+export const NOT_INSTALLED = 'the previous tests could not be run, because their dependencies could not be installed';

@@ -1,0 +1,240 @@
+/**
+ * Gives checks and agents warm build caches without letting one program change what another will read. A program starts from the
+ * user's caches and from a "seed" cache, which only the baseline checks (run on the user's own commit) add to. Its own writes go
+ * to a throwaway overlay ("layer") or a copy.
+ */
+import { createHash } from 'node:crypto';
+import { constants, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync } from 'node:fs';
+import { cp, readdir, rm } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { delimiter, dirname, isAbsolute, join, relative } from 'node:path';
+import type { ActivityIo } from '../../../../../runtime/embedded/activity.ts';
+import type { CacheLayer, ExecOptions, Sandbox } from '../../../../../runtime/embedded/exec.ts';
+import { entryAt, namesIn, realPath, removeAbandoned, removeAll, within } from '../../../../../runtime/embedded/paths.ts';
+import { hasLayers, layersOnDisk } from '../../../../../runtime/embedded/supervisor/sandbox.ts';
+import { writeAtomicSync } from '../../../../../runtime/embedded/atomic-file.ts';
+import { cargoRoot, copyCrates, newestSeed, saveSeed, thirdPartyCrates, vendorsCrates } from './cargo-cache.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface CacheContext {
+  /** The directory that keeps this repository's seed caches between runs. */
+  readonly store: string;
+  readonly repository: string;
+  /** Names of the build manifests found in the repository, such as `go.mod` (see `Survey.manifests`). */
+  readonly manifests: ReadonlySet<string>;
+  /** The user's environment. */
+  readonly env: Env;
+}
+
+/** Additions to a program's exec options. */
+export interface WarmCaches {
+  readonly env: Record<string, string>;
+  readonly layers: string[];
+  readonly caches: CacheLayer[];
+  /** Cleanup steps to run after the program exits. */
+  readonly afterwards: (() => Promise<void>)[];
+}
+
+type SandboxedExecOptions = ExecOptions & { readonly sandbox: Sandbox };
+
+/**
+ * Marks the programs that `io` starts as running the user's own commit, so their build output seeds the caches of later checks
+ * and agents.
+ */
+export function seedingCaches(io: ActivityIo): ActivityIo {
+  return {
+    ...io,
+    exec: (argv, options) =>
+      io.exec(argv, options.sandbox === undefined ? options : { ...options, sandbox: { ...options.sandbox, seedsCaches: true } }),
+  };
+}
+
+export async function warmCaches(context: CacheContext, options: SandboxedExecOptions): Promise<WarmCaches> {
+  const warm: WarmCaches = { env: {}, layers: [], caches: [], afterwards: [] };
+  const temp = options.env.TMPDIR;
+  if (temp === undefined || context.manifests.size === 0) return warm;
+  // An earlier program may have replaced the directory with a link, and copies into it are made outside the sandbox.
+  if (!options.sandbox.writable.some((directory) => within(realPath(temp) ?? '', realPath(directory) ?? directory))) return warm;
+  if (options.sandbox.mode === 'full' && (await hasLayers())) layerDownloadCaches(context, options, temp, warm);
+  if (context.manifests.has('go.mod')) await warmGoCache(context, options, temp, warm);
+  if (context.manifests.has('Cargo.toml')) await warmCargoTarget(context, options, temp, warm);
+  return warm;
+}
+
+function userCacheHome(env: Env): string {
+  const home = env.HOME ?? homedir();
+  return env.XDG_CACHE_HOME || (process.platform === 'darwin' ? join(home, 'Library', 'Caches') : join(home, '.cache'));
+}
+
+/** Overlays the user's download caches. Their entries are verified by content, so an overlay is sufficient isolation. */
+function layerDownloadCaches({ manifests, env, repository }: CacheContext, options: SandboxedExecOptions, temp: string, warm: WarmCaches): void {
+  const [home, cache] = [env.HOME ?? homedir(), userCacheHome(env)];
+  const python = ['pyproject.toml', 'requirements.txt', 'setup.py'];
+  const goPath = env.GOPATH?.split(delimiter)[0] || join(home, 'go');
+  const known: readonly (readonly [files: readonly string[], variable: string | null, usual: string])[] = [
+    [['package.json'], 'npm_config_cache', env.NPM_CONFIG_CACHE ?? join(home, '.npm')],
+    [isYarnClassic(repository) ? ['package.json'] : [], 'YARN_CACHE_FOLDER', join(cache, 'yarn')],
+    [['package.json'], null, join(home, '.yarn', 'berry')],
+    [python, 'PIP_CACHE_DIR', join(cache, 'pip')],
+    [python, 'UV_CACHE_DIR', join(cache, 'uv')],
+    [['CMakeLists.txt', 'meson.build', 'Makefile'], 'CCACHE_DIR', existsSync(join(home, '.ccache')) ? join(home, '.ccache') : join(cache, 'ccache')],
+    [['go.mod'], 'GOMODCACHE', join(goPath, 'pkg', 'mod')],
+    [['Cargo.toml'], 'CARGO_HOME', join(home, '.cargo')],
+    [['build.gradle', 'build.gradle.kts'], 'GRADLE_USER_HOME', join(home, '.gradle')],
+    [['pom.xml'], null, join(home, '.m2')],
+  ]; // prettier-ignore
+  for (const [files, variable, defaultPath] of known) {
+    if (!files.some((file) => manifests.has(file))) continue;
+    const given = variable === null ? undefined : options.env[variable];
+    const isDefault = given === undefined || within(given, join(temp, 'cache'));
+    const path = isDefault ? (env[variable ?? ''] ?? defaultPath) : given;
+    if (!isAbsolute(path) || entryAt(realPath(path) ?? path)?.isDirectory() !== true) continue;
+    warm.layers.push(path);
+    // `go env -w` may have moved GOMODCACHE, so do not override it.
+    if (variable !== null && isDefault && variable !== 'GOMODCACHE') warm.env[variable] = path;
+  }
+  const store = pnpmStore(repository);
+  if (store === null || options.env.npm_config_store_dir !== undefined) return;
+  warm.layers.push(store);
+  // By default pnpm picks a store on the project's device. An overlay is another device, so pnpm would then reject the installed
+  // packages.
+  Object.assign(warm.env, { npm_config_store_dir: store, pnpm_config_store_dir: store });
+}
+
+/** Detects Yarn 1. Later versions also read `YARN_CACHE_FOLDER`, and setting it would override a project-local cache. */
+const isYarnClassic = (repository: string): boolean => existsSync(join(repository, 'node_modules', '.yarn-integrity'));
+
+/**
+ * Returns the pnpm store that the packages were installed from. `.modules.yaml` is YAML in some pnpm versions and JSON in others.
+ */
+function pnpmStore(repository: string): string | null {
+  const file = join(repository, 'node_modules', '.modules.yaml');
+  const text = entryAt(file)?.isFile() === true ? readFileSync(file, 'utf8') : '';
+  const store = /^\s*"?storeDir"?: ["']?(\/.+)\/v\d+["']?,?$/m.exec(text)?.[1];
+  return store !== undefined && existsSync(store) ? store : null;
+}
+
+// ---- Go -----------------------------------------------------------------------------------------------------------------
+
+const GO_ENTRY = /^[0-9a-f]{64}-[ad]$/;
+const GO_SEED_AGE_MS_MAX = 5 * 24 * 3_600_000; // matches how long Go keeps an unused entry
+
+/** Sets up the Go build cache. Go names entries by the hash of their inputs, so caches can be merged freely. */
+async function warmGoCache(
+  { store, env }: CacheContext,
+  { sandbox, env: given }: SandboxedExecOptions,
+  temp: string,
+  warm: WarmCaches,
+): Promise<void> {
+  const own = given.GOCACHE ?? '';
+  const isPassed = !within(own, temp);
+  if (!isAbsolute(own) || (isPassed && sandbox.mode !== 'full')) return;
+  const seed = openGoSeed(store);
+  if (sandbox.mode !== 'full') {
+    warm.env.GOCACHE = seed; // these modes do not isolate programs anyway, and the user's cache must not be written to
+    return;
+  }
+  const seeds = sandbox.seedsCaches === true;
+  if (await layersOnDisk(store)) {
+    if (isPassed) mkdirSync(own, { recursive: true });
+    const userCache = isPassed ? own : userGoCache(env);
+    const scratch = mkdtempSync(join(store, 'scratch', `${process.pid}-`));
+    const cache = existsSync(userCache) ? { path: userCache, seed, scratch } : { path: seed, scratch };
+    warm.env.GOCACHE = cache.path;
+    warm.caches.push(cache);
+    warm.afterwards.push(async () => {
+      if (seeds) await addToGoSeed(join(scratch, 'upper'), seed);
+      removeAll(scratch);
+    });
+    return;
+  }
+  // Without overlays each checkout gets a copy.
+  const copy = join(temp, 'go-build');
+  warm.env.GOCACHE = copy;
+  if (seeds) warm.afterwards.push(() => addToGoSeed(copy, seed));
+  if (!tryCreateDirectory(copy)) return;
+  for (const source of isPassed && existsSync(own) ? [seed, own] : [seed])
+    // A failed copy only means a colder cache.
+    await cp(source, copy, { recursive: true, force: false, mode: constants.COPYFILE_FICLONE }).catch(() => undefined);
+}
+
+function userGoCache(env: Env): string {
+  if (env.GOCACHE !== undefined && isAbsolute(env.GOCACHE)) return env.GOCACHE;
+  const file = env.GOENV ?? join(env.XDG_CONFIG_HOME || join(env.HOME ?? homedir(), '.config'), 'go', 'env');
+  const written =
+    entryAt(realPath(file) ?? file)?.isFile() === true ? /^GOCACHE=(\/.+)$/m.exec(readFileSync(file, 'utf8')) : null;
+  return written?.[1] ?? join(userCacheHome(env), 'go-build');
+}
+
+const opened = new Set<string>();
+
+function openGoSeed(store: string): string {
+  const seed = join(store, 'go-build');
+  if (opened.has(seed) && existsSync(seed)) return seed;
+  opened.add(seed);
+  for (const directory of [seed, join(store, 'scratch')]) mkdirSync(directory, { recursive: true });
+  if (process.platform === 'linux') removeAbandoned(join(store, 'scratch'));
+  for (const group of namesIn(seed))
+    for (const path of namesIn(join(seed, group)).map((name) => join(seed, group, name)))
+      if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > GO_SEED_AGE_MS_MAX) removeAll(path);
+  const write = (name: string, text: string): void => writeAtomicSync(join(seed, name), text);
+  // Disable cached test results, by writing the file of `go clean -testcache` with the maximum timestamp. Go does not track files
+  // that a test's subprocess or a service reads, so a cached result cannot be trusted.
+  write('testexpire.txt', '9223372036854775807\n');
+  // Otherwise each program would trim the user's cache into its own overlay.
+  write('trim.txt', String(Math.floor(Date.now() / 1000)));
+  return seed;
+}
+
+async function addToGoSeed(from: string, seed: string): Promise<void> {
+  for (const group of namesIn(from).filter((name) => /^[0-9a-f]{2}$/.test(name)))
+    for (const entry of await readdir(join(from, group), { withFileTypes: true }).catch(() => [])) {
+      const [source, target] = [join(from, group, entry.name), join(seed, group, entry.name)];
+      if (!entry.isFile() || !GO_ENTRY.test(entry.name)) continue;
+      mkdirSync(dirname(target), { recursive: true });
+      if (within(from, dirname(seed))) renameSync(source, target);
+      else if (entryAt(target) === null) await cp(source, target); // a partial copy is safe, because Go checks an entry's size
+    }
+}
+
+// ---- Cargo --------------------------------------------------------------------------------------------------------------
+
+/** Gives each checkout its own target directory, prefilled with compiled third-party crates. */
+async function warmCargoTarget(context: CacheContext, { sandbox, env, cwd }: SandboxedExecOptions, temp: string, warm: WarmCaches): Promise<void> {
+  const top = sandbox.writable.find((directory) => within(cwd, directory));
+  const root = top === undefined ? null : cargoRoot(cwd, top);
+  const target = env.CARGO_TARGET_DIR ?? join(temp, 'target');
+  if (top === undefined || root === null || !within(target, temp) || (await vendorsCrates(root, top))) return;
+  warm.env.CARGO_TARGET_DIR = target;
+  const seeds = join(context.store, 'cargo-seeds', createHash('sha256').update(relative(top, root)).digest('hex').slice(0, 16));
+  if (sandbox.seedsCaches === true)
+    warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
+  if (!tryCreateDirectory(target)) return;
+  // Libraries often have no committed lock file. The whole seed is copied then, since it contains only third-party crates.
+  const inRepository = join(context.repository, relative(top, root));
+  const locked = await thirdPartyCrates(root);
+  const seed = newestSeed(seeds);
+  try {
+    if (seed !== null) return await copyCrates(seed, target, locked.size > 0 ? locked : null);
+    const userCache = context.env.CARGO_TARGET_DIR ?? join(inRepository, 'target');
+    const userCrates = [...(await thirdPartyCrates(inRepository))].filter((name) => locked.size === 0 || locked.has(name));
+    await copyCrates(userCache, target, new Set(userCrates));
+  } catch {
+    // The user's build or a newer seed changed the source during the copy, so start cold.
+    await rm(target, { recursive: true, force: true });
+  }
+}
+
+/**
+ * Creates the directory and returns true for the first program in a checkout. Later programs may have modified it, so nothing is
+ * copied into it again.
+ */
+function tryCreateDirectory(directory: string): boolean {
+  try {
+    mkdirSync(directory);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Provides Maven dependencies for a checkout whose POMs differ from the user's. Maven uses exactly the versions in the POMs, so
+ * they are downloaded, into a separate local repository, only if the user's local repository lacks them.
+ */
+import { existsSync } from 'node:fs';
+import { cp, mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { removeAll } from '../../../../../../runtime/embedded/paths.ts';
+import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
+import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
+import { downloadProblem, userHome, runPackageManager, type PackageManagerCommand, type PackageManagerResult } from './run-package-manager.ts';
+import { findInstallation, installOnce, installationKey } from './store.ts';
+
+// Not anchored: Maven starts its output with an escape sequence, even in batch mode.
+const NOT_CACHED = /\[ERROR\].* in offline mode.*/;
+const NOT_RESOLVED = /\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/;
+
+/** Keys of the POM sets that the user's local repository already satisfies. Cached, because finding out takes a compilation. */
+const satisfied = new Set<string>();
+
+export const provideMaven: Installer = async (request) => {
+  const { clone } = request;
+  const poms = findManifests(request, /(^|\/)pom\.xml$/).filter((path) => !/(^|\/)src\//.test(path));
+  const [changed] = await changedManifests(request, poms);
+  if (changed === undefined) return {};
+  const key = installationKey(['maven', ...(await Promise.all(poms.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`)))]);
+  const using = (directory: string): Awaited<ReturnType<Installer>> => ({
+    env: { MAVEN_OPTS: `-Dmaven.repo.local=${directory}` },
+    directories: [directory],
+  });
+  if (satisfied.has(key)) return {};
+  const known = await findInstallation(request, key);
+  if (known !== null) return using(known);
+
+  const directories = poms.map(parentDirectory);
+  const roots = directories.filter((one) => !directories.some((top) => top !== one && (top === '' || one.startsWith(`${top}/`))));
+  const home = join(userHome(request), '.m2');
+  // The checks report any other error themselves.
+  const missing = await resolveDependencies(request, roots, ['--offline'], { caches: [home], network: false }, NOT_CACHED);
+  if (missing === null) {
+    satisfied.add(key);
+    return {};
+  }
+  if (!request.online) return { problem: dependencyProblem('needs-network', changed, missing.output) };
+  const installation = await installOnce(request, key, async (directory) => {
+    const tool = { writable: [directory], caches: [home], network: true };
+    const failed = await resolveDependencies(request, roots, [`-Dmaven.repo.local=${directory}`], tool, NOT_RESOLVED);
+    return failed === null ? null : downloadProblem(changed, failed, true);
+  });
+  return installation.ok ? using(installation.directory) : { problem: installation.problem };
+};
+
+/**
+ * Resolves dependencies by building a copy of the checkout up to the start of its tests. Surefire picks its provider only at that
+ * point, so `dependency:go-offline` would miss it. The tests get a fake JVM that exits at once. Plugins do run, so this step gets
+ * no registry logins. Returns the first run whose output matches `failure`, or null.
+ */
+async function resolveDependencies(
+  request: InstallContext,
+  roots: readonly string[],
+  options: readonly string[],
+  tool: Omit<PackageManagerCommand, 'argv'>,
+  failure: RegExp,
+): Promise<PackageManagerResult | null> {
+  const scratch = await realpath(await mkdtemp(join(tmpdir(), 'skein-maven-')));
+  const [copy, java] = [join(scratch, 'tree'), join(scratch, 'bin', 'java')];
+  try {
+    await mkdir(dirname(java), { recursive: true });
+    await writeFile(java, '#!/bin/sh\nexit 1\n', { mode: 0o755 });
+    await cp(request.clone, copy, { recursive: true, verbatimSymlinks: true });
+    for (const root of roots) {
+      const isWrapped = existsSync(join(copy, root, 'mvnw')) && existsSync(join(userHome(request), '.m2', 'wrapper', 'dists'));
+      const argv = [isWrapped ? './mvnw' : 'mvn', '--batch-mode', '--quiet', '--fail-never', `-Djvm=${java}`, ...options, 'test'];
+      const done = await runPackageManager(request, {
+        ...tool,
+        argv,
+        cwd: join(copy, root),
+        writable: [scratch, ...(tool.writable ?? [])],
+      });
+      const line = failure.exec(done.output)?.[0];
+      if (line !== undefined) return { ...done, output: line };
+    }
+    return null;
+  } finally {
+    removeAll(scratch);
+  }
+}

@@ -1,0 +1,112 @@
+/**
+ * Provides Python packages for a checkout whose requirements differ from the user's. Requirements that the user's environment
+ * does not satisfy are installed into a separate directory, which takes precedence through PYTHONPATH.
+ */
+import { delimiter, join } from 'node:path';
+import { languageEnv } from '../languages.ts';
+import { changedManifests, findManifests, parentDirectory, readCheckoutText } from './files.ts';
+import { PYTHON_MANIFEST, REQUIRED, parseRequirements } from './python-requirements.ts';
+import { type Installer, type InstallContext, dependencyProblem } from './request.ts';
+import { downloadProblem, runPackageManager, type PackageManagerResult } from './run-package-manager.ts';
+import { installOnce, installationKey } from './store.ts';
+
+/**
+ * A Python script that prints one character per requirement argument: 1 if it is met, 0 if not, ? if it does not parse. It then
+ * prints the interpreter's path and version.
+ */
+const SATISFIED = `
+import sys
+from importlib.metadata import version, PackageNotFoundError
+try: from packaging.requirements import Requirement
+except ImportError: from pip._vendor.packaging.requirements import Requirement
+def state(text):
+    try:
+        wanted = Requirement(text)
+        if wanted.marker and not wanted.marker.evaluate({"extra": ""}): return "1"
+        return "1" if not wanted.url and wanted.specifier.contains(version(wanted.name), prereleases=True) else "0"
+    except PackageNotFoundError: return "0"
+    except Exception: return "?"
+print("".join(map(state, sys.argv[1:])), sys.executable, sys.version, sep="\\n")
+`;
+
+interface Group {
+  readonly path: string;
+  readonly isRequired: boolean;
+  readonly before: readonly string[];
+  readonly added: readonly string[];
+}
+
+export const providePython: Installer = async (request) => {
+  if (/\b(pip3?|uv|poetry|pdm)\b[^;&|]*\s(install|sync)\b/.test(request.setup ?? '')) return {};
+  const groups: Group[] = [];
+  for (const path of await changedManifests(request, findManifests(request, PYTHON_MANIFEST))) {
+    const users = await readCheckoutText(request.repository, path);
+    const before = await parseRequirements(path, users ?? '').catch(() => new Map<string, string[]>());
+    const after = await parseRequirements(path, (await readCheckoutText(request.clone, path)) ?? '').catch((error: Error) => error);
+    if (after instanceof Error) return { problem: dependencyProblem('broken', path, after.message) };
+    const isSide = /(^|\/)(docs?|examples?|benchmarks?)\//.test(path);
+    for (const [name, list] of after) {
+      const old = before.get(name) ?? [];
+      const added = list.filter((each) => !old.includes(each));
+      if (added.length > 0) groups.push({ path, isRequired: name === REQUIRED && !isSide, before: old, added });
+    }
+  }
+  if (groups.length === 0) return {};
+
+  const what = groups[0]!.path;
+  const { extra } = await languageEnv(request.clone, request.repository, parentDirectory(what), request.prepared, request.env);
+  const python = extra.VIRTUAL_ENV === undefined ? 'python3' : join(extra.VIRTUAL_ENV, 'bin', 'python');
+  const asked = [...new Set(groups.flatMap(({ before, added }) => [...before, ...added]))];
+  const answer = await runPackageManager(request, { argv: [python, '-c', SATISFIED, ...asked], network: false });
+  if (!answer.ok) return { problem: dependencyProblem('unsupported', what, answer.output) };
+  const isUnmet = (requirement: string): boolean => answer.stdout[asked.indexOf(requirement)] === '0';
+  // An optional group is considered in use if the user's environment meets its previous requirements. A new one counts if its
+  // path contains "test".
+  const isUsed = ({ path, isRequired, before }: Group): boolean =>
+    isRequired || (before.length > 0 ? !before.some(isUnmet) : /test/.test(path));
+  const missing = [...new Set(groups.filter(isUsed).flatMap(({ added }) => added.filter(isUnmet)))].toSorted();
+  const ignored = new Set(groups.filter((group) => !isUsed(group) && group.added.some(isUnmet)).map(({ path }) => path));
+  const notes = [...ignored].map(
+    (path) => `${path}: changed optional requirements were not installed, because your environment does not follow them`,
+  );
+  if (missing.length === 0) return { notes };
+  const local = missing.find((requirement) => /@\s*(file:|[./{$])/.test(requirement));
+  if (local !== undefined) return { notes, problem: dependencyProblem('unsupported', what, `${local} is a local path`) };
+
+  // Use the real interpreter, because pyenv's shim would rewrite its own directory after running pip.
+  const interpreter = answer.stdout.split('\n')[1] ?? python;
+  const key = installationKey(['python', answer.stdout.slice(asked.length), ...missing]);
+  const installation = await installOnce(request, key, async (directory) => {
+    const offline = await install(request, interpreter, directory, missing, false);
+    const done =
+      offline.ok || offline.isMissing || !request.online
+        ? offline
+        : await install(request, interpreter, directory, missing, true);
+    return done.ok ? null : downloadProblem(what, done, done !== offline);
+  });
+  if (!installation.ok) return { notes, problem: installation.problem };
+  const { directory } = installation;
+  return { notes, env: { PYTHONPATH: [extra.PYTHONPATH ?? [], directory].flat().join(delimiter) }, directories: [directory] };
+};
+
+async function install(
+  request: InstallContext,
+  python: string,
+  target: string,
+  requirements: readonly string[],
+  network: boolean,
+): Promise<PackageManagerResult> {
+  const run = async (program: readonly string[], offline: string): Promise<PackageManagerResult> => {
+    const argv = [...program, '--quiet', '--upgrade', '--target', target, ...(network ? [] : [offline])];
+    const tool = { writable: [target], env: { PIP_DISABLE_PIP_VERSION_CHECK: '1', PIP_RETRIES: '1' }, network };
+    // Building from source runs the package's code, which must not see the user's logins.
+    const wheels = await runPackageManager(request, {
+      ...tool,
+      argv: [...argv, '--only-binary', ':all:', '--', ...requirements],
+      logins: network && !requirements.some((each) => each.includes('@')),
+    });
+    return wheels.ok || !network ? wheels : runPackageManager(request, { ...tool, argv: [...argv, '--', ...requirements] });
+  };
+  const pip = await run([python, '-m', 'pip', 'install'], '--no-index');
+  return pip.output.includes('No module named pip') ? run(['uv', 'pip', 'install', '--python', python], '--offline') : pip;
+}

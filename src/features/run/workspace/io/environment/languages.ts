@@ -1,0 +1,221 @@
+/**
+ * Computes the PATH entries and variables that language tools need to find their dependencies from a clone. The user's Python
+ * virtual environment is used in place, but the repository's own packages are imported from the clone. Cargo builds into a
+ * private directory.
+ */
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { readdir, readFile, realpath } from 'node:fs/promises';
+import { delimiter, dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { namesIn } from '../../../../../runtime/embedded/paths.ts';
+
+const PROJECT = /^(?:pyproject\.toml|setup\.(?:py|cfg)|requirements\.txt)$/;
+const MODULE = /^(?!(?:setup|conftest|noxfile)\.py$|test_)\w+\.py$/;
+const PYTHON_MS = 10_000;
+const SITES = 'import site; print(*site.getsitepackages(), site.getusersitepackages(), sep="\\n")';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface LanguageEnv {
+  /** Directories to prepend to PATH. */
+  readonly bins: readonly string[];
+  readonly extra: Readonly<Record<string, string>>;
+  /** The site-packages directories that contain an editable install of the user's working tree. See languages-editable.ts. */
+  readonly editableSites: readonly string[];
+}
+
+/**
+ * Returns the settings for commands started in `directory`, relative to the root of `clone`. They use the packages installed in
+ * `source` (the user's working tree) or found through `env`.
+ */
+export async function languageEnv(
+  clone: string,
+  source: string,
+  directory: string,
+  temp: string,
+  env: Env = process.env,
+): Promise<LanguageEnv> {
+  const bins: string[] = [];
+  const extra: Record<string, string> = {};
+  for (const level of directoryAndAncestors(directory)) bins.push(join(clone, level, 'node_modules', '.bin'));
+  const venv = await virtualEnv(source, directory);
+  if (venv !== null) {
+    bins.push(join(venv, 'bin'));
+    extra.VIRTUAL_ENV = venv;
+  }
+  const own = await repositoryPythonPaths(clone, source, directory, env);
+  const paths = new Set([...own.paths.map((path) => join(clone, path)), ...(await redirectedPythonPath(clone, source, env))]);
+  if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
+  // rustup would try to download the components that rust-toolchain.toml lists, although the tests may need none of them.
+  if (existsSync(join(clone, directory, 'Cargo.toml')))
+    Object.assign(extra, {
+      CARGO_TARGET_DIR: join(temp, 'target'),
+      CARGO_NET_OFFLINE: 'true',
+      CARGO_TERM_COLOR: 'never',
+      RUSTUP_AUTO_INSTALL: '0',
+    });
+  // Use the installed pnpm. It would otherwise download the version that the project pins, and checks have no network.
+  if (existsSync(join(clone, 'pnpm-lock.yaml')))
+    Object.assign(extra, { npm_config_manage_package_manager_versions: 'false', pnpm_config_pm_on_fail: 'ignore' });
+  // Make pytest print the `path::name PASSED` lines from which test names are parsed. The project's own options still apply.
+  extra.PYTEST_ADDOPTS = '-v -rpfEsxX --color=no';
+  return { bins, extra, editableSites: own.editableSites };
+}
+
+/** Lists a directory and its ancestors: `a/b` gives `a/b`, `a` and ''. */
+function directoryAndAncestors(directory: string): string[] {
+  const steps = directory === '' ? [] : directory.split('/');
+  return [...steps.map((_, index) => steps.slice(0, steps.length - index).join('/')), ''];
+}
+
+async function virtualEnv(source: string, directory: string): Promise<string | null> {
+  for (const level of directoryAndAncestors(directory))
+    for (const name of ['.venv', 'venv']) {
+      const path = join(source, level, name);
+      if (existsSync(join(path, 'pyvenv.cfg'))) return path;
+    }
+  return null;
+}
+
+/**
+ * Finds the directories that contain the repository's own Python packages, for PYTHONPATH. PYTHONPATH takes precedence over
+ * installed packages, so tests import the clone's code rather than an editable install of the user's tree or a release of the
+ * same package.
+ */
+async function repositoryPythonPaths(
+  clone: string,
+  source: string,
+  directory: string,
+  env: Env,
+): Promise<{ readonly paths: readonly string[]; readonly editableSites: readonly string[] }> {
+  const venv = await virtualEnv(source, directory);
+  const tops: string[] = [];
+  for (const level of directoryAndAncestors(directory)) if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) tops.push(level);
+  // Not a Python project.
+  if (venv === null && tops.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
+  const [top = ''] = tops;
+  const sites = await sitePackages(venv, env);
+  const found = new Set(await editablePaths(sites, await realpath(source)));
+  const editable = found.size > 0 ? await editableSites(venv, source, env) : [];
+  for (const base of ['src', '']) {
+    const at = base === '' ? top : join(top, base);
+    const packages = await packagesIn(join(clone, at));
+    let isCompiled = false;
+    for (const name of packages) {
+      const installed = (await Promise.all(sites.map((site) => readdir(join(site, name)).catch(() => null)))).find(
+        (files) => files !== null,
+      );
+      // Compiled extensions exist only in the installed copy, so the clone must not shadow it.
+      isCompiled ||= installed?.some((file) => /\.(?:so|pyd)$/.test(file)) === true;
+    }
+    // Look for top-level modules too: `python -m pytest` finds them, but plain `pytest` does not.
+    const names: string[] = await readdir(join(clone, at)).catch(() => []);
+    // Avoid adding a directory that is itself a package, because its modules could shadow the standard library.
+    const isRoot = names.includes('__init__.py')
+      ? base === 'src' && packages.length > 0
+      : packages.length > 0 || names.some((name) => MODULE.test(name));
+    if (isRoot && !isCompiled) found.add(at);
+  }
+  // If the repository root is itself the package, its parent is outside the clone. The editable-install hook handles that case.
+  return { paths: [...found].filter((path) => !/^\.\.(?:\/|$)/.test(path)).toSorted(), editableSites: editable };
+}
+
+function hasPythonTests(clone: string): boolean {
+  return ['tests', 'test'].some((directory) => namesIn(join(clone, directory)).some((name) => name.endsWith('.py')));
+}
+
+/** Returns the user's PYTHONPATH, with paths in their working tree redirected to the clone. */
+async function redirectedPythonPath(clone: string, source: string, env: Env): Promise<string[]> {
+  const paths: string[] = [];
+  for (const entry of (env.PYTHONPATH ?? '').split(delimiter).filter((each) => each !== '')) {
+    const path = await realpath(resolve(source, entry)).catch(() => null);
+    if (path === null) continue;
+    const inside = relative(await realpath(source), path);
+    const isOutside = isAbsolute(inside) || /^\.\.(?:\/|$)/.test(inside);
+    // Packages installed into a git-ignored directory are used in place.
+    const isInstalled = (await readdir(path).catch(() => [])).some((name) => name.endsWith('.dist-info'));
+    const isTracked = existsSync(join(clone, inside));
+    paths.push(isOutside || (isInstalled && !isTracked) ? path : join(clone, inside));
+  }
+  return paths;
+}
+
+async function packagesIn(directory: string): Promise<readonly string[]> {
+  const below = await readdir(directory, { withFileTypes: true }).catch(() => []);
+  return below.flatMap((entry) =>
+    entry.isDirectory() && existsSync(join(directory, entry.name, '__init__.py')) ? entry.name : [],
+  );
+}
+
+const sitePackagesByPath = new Map<string, Promise<readonly string[]>>();
+
+/** Returns the site-packages directories of a virtual environment, or of the Python on the user's PATH. */
+async function sitePackages(venv: string | null, env: Env): Promise<readonly string[]> {
+  if (venv !== null) {
+    const versions = await readdir(join(venv, 'lib')).catch(() => []);
+    return versions.map((version) => join(venv, 'lib', version, 'site-packages'));
+  }
+  const path = env.PATH ?? '';
+  const known =
+    sitePackagesByPath.get(path) ??
+    promisify(execFile)('python3', ['-I', '-c', SITES], { env, timeout: PYTHON_MS }).then(
+      ({ stdout }) => stdout.trim().split('\n'),
+      () => [], // Python is missing, which the checks will report
+    );
+  sitePackagesByPath.set(path, known);
+  return known;
+}
+
+/**
+ * Returns the site-packages directories of `venv`, or else of the Python on PATH, that contain an editable install of `source`.
+ */
+export async function editableSites(venv: string | null, source: string, env: Env = {}): Promise<string[]> {
+  const found: string[] = [];
+  for (const site of await sitePackages(venv, env))
+    if ((await editablePaths([site], await realpath(source))).length > 0) found.push(site);
+  return found;
+}
+
+/** Returns the repository paths that an editable install added to the module search path. */
+async function editablePaths(sites: readonly string[], source: string): Promise<string[]> {
+  const found = new Set<string>();
+  for (const packages of sites)
+    for (const name of await readdir(packages).catch(() => [])) {
+      const finder = /editable.*\.py$/.test(name);
+      if (!finder && !/\.(?:pth|egg-link)$/.test(name)) continue;
+      const text = await readFile(join(packages, name), 'utf8').catch(() => '');
+      for (const line of finder ? (text.match(/'[^'\n]+'/g) ?? []).map((quoted) => quoted.slice(1, -1)) : text.split('\n')) {
+        const path = line.trim();
+        if (path !== source && !path.startsWith(`${source}/`)) continue;
+        found.add(relative(source, finder ? dirname(path.replace(/\/__init__\.py$/, '')) : path));
+      }
+    }
+  return [...found].toSorted();
+}
+
+/**
+ * Hashes the state of the installed dependencies, which can change without a commit. Part of the cache key of a check verdict.
+ */
+export async function dependencyStamp(source: string, env: Env = process.env): Promise<string> {
+  const hash = createHash('sha256');
+  for (const file of [
+    'node_modules/.package-lock.json',
+    'node_modules/.modules.yaml',
+    'node_modules/.yarn-state.yml',
+    'node_modules/.yarn-integrity',
+    '.pnp.cjs',
+    '.venv/pyvenv.cfg',
+    'venv/pyvenv.cfg',
+  ]) {
+    const content = existsSync(join(source, file)) ? await readFile(join(source, file)).catch(() => null) : null;
+    if (content !== null) hash.update(file).update(content);
+  }
+  const isPython = readdirSync(source).some((name) => PROJECT.test(name));
+  for (const site of isPython ? await sitePackages(await virtualEnv(source, ''), env) : []) {
+    const names: string[] = await readdir(site).catch(() => []);
+    hash.update(names.toSorted((a, b) => (a < b ? -1 : 1)).join('\n'));
+  }
+  return hash.digest('hex').slice(0, 32);
+}

@@ -1,0 +1,70 @@
+/**
+ * Scans the user's working tree once for paths that the sandbox treats specially: installed dependencies, secrets and build
+ * manifests.
+ */
+import { readdir, readFile } from 'node:fs/promises';
+import { basename, join, relative, resolve } from 'node:path';
+import { entryAt, realPath } from '../../../../../runtime/embedded/paths.ts';
+import { listFiles } from './ignored.ts';
+
+export interface WorkingTreeSurvey {
+  /** Real paths of `node_modules` directories and virtual environments. */
+  readonly dependencies: readonly string[];
+  /** Untracked `.env` files and private keys, and every `.skein` directory. */
+  readonly secrets: readonly string[];
+  /** The names of the build manifests that are present, such as `go.mod` and `package.json`. */
+  readonly manifests: ReadonlySet<string>;
+  /** The git directory that all working trees of the repository share. */
+  readonly gitDirectory: string | null;
+}
+
+const MANIFEST =
+  /^(?:go\.mod|Cargo\.toml|package\.json|pyproject\.toml|requirements\.txt|setup\.py|pom\.xml|build\.gradle(?:\.kts)?|CMakeLists\.txt|meson\.build|Makefile)$/;
+const SECRET = /^\.env(?:rc|[._-].+)?$|\.env$|^\.(?:npmrc|netrc|dev\.vars)$|\.(?:pem|key|p12|pfx)$|^id_(?:rsa|ed25519|ecdsa)$/;
+/**
+ * Ignored directories such as `config/` are searched for secrets too. The limit keeps large build output or data from slowing the
+ * scan.
+ */
+const IGNORED_DIRECTORIES_MAX = 2_000;
+
+/** Outside a git repository every file counts as ignored. */
+export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey> {
+  const [known, ignored] = await Promise.all([
+    listFiles(top, ['--cached', '--others', '--exclude-standard', '--directory', '-t']).catch(() => []),
+    listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => ['./']),
+  ]);
+  const tracked = new Set(known.filter((line) => !line.startsWith('?')).map((line) => line.slice(2)));
+  const manifests = new Set([...tracked].map((path) => basename(path)).filter((name) => MANIFEST.test(name)));
+  const dependencies = new Set<string>();
+  const secrets = new Set<string>();
+  const queue = [...ignored, ...known.filter((line) => line.startsWith('?')).map((line) => line.slice(2))].map((path) => ({
+    path: resolve(top, path),
+    isDirectory: path.endsWith('/'),
+  }));
+  let searched = 0;
+  for (const { path, isDirectory } of queue) {
+    const name = basename(path);
+    if (name === 'node_modules' || ((isDirectory || name.endsWith('venv')) && entryAt(join(path, 'pyvenv.cfg')) !== null)) {
+      dependencies.add(realPath(path) ?? path);
+    } else if (name === '.skein' || (!isDirectory && SECRET.test(name) && !tracked.has(relative(top, path)))) secrets.add(path);
+    else if (isDirectory && name !== '.git' && (searched += 1) <= IGNORED_DIRECTORIES_MAX) {
+      // oxlint-disable-next-line no-await-in-loop -- breadth first, so that the bound cuts off the deepest directories
+      for (const entry of await readdir(path, { withFileTypes: true }).catch(() => []))
+        queue.push({ path: join(path, entry.name), isDirectory: entry.isDirectory() });
+    }
+  }
+  const isInside = (path: string): boolean => [...secrets].some((secret) => path.startsWith(`${secret}/`));
+  return {
+    dependencies: [...dependencies].filter((path) => entryAt(path)?.isDirectory() === true),
+    secrets: [...secrets].filter((path) => !isInside(path)),
+    manifests,
+    gitDirectory: await commonGitDirectory(top),
+  };
+}
+
+async function commonGitDirectory(top: string): Promise<string | null> {
+  const pointer = /^gitdir: (.+)/.exec(await readFile(join(top, '.git'), 'utf8').catch(() => ''));
+  const own = resolve(top, pointer?.[1] ?? '.git');
+  const common = await readFile(join(own, 'commondir'), 'utf8').catch(() => '.');
+  return realPath(resolve(own, common.trim()));
+}

@@ -1,0 +1,117 @@
+/**
+ * Applies the user's commit rules to the commits that `skein land` plans to add, as `git commit` would: it runs the commit hooks,
+ * and signs the commits if `commit.gpgSign` is set. The trees stay exactly as they were checked. It writes objects but moves no
+ * ref.
+ */
+import { type HookName, type HookOutcome, findCommitHooks, runAsUser, runHooks } from './commit-hooks.ts';
+import { type CommitText, commitId, readCommit, writeCommit } from './commits.ts';
+import { DURABLE, type GitIo, type Repository, repositoryAt } from './git.ts';
+import { parseLandingKeys } from './landing.ts';
+import type { LandPlan, LandRefusal } from './land-on-user-branch.ts';
+import { removeTree } from './remove-tree.ts';
+
+export interface CommitRules {
+  /** False skips the hooks, like `git commit --no-verify`. */
+  readonly hooks: boolean;
+  /** A temporary path for the checkout in which the hooks run. */
+  readonly scratch: string;
+  readonly prepare?: (tree: string) => Promise<unknown>;
+  /**
+   * Rewrites the message of a commit whose tree differs from its tree in the run. `later` is the number of commits that follow
+   * it.
+   */
+  readonly rebased?: (message: string, later: number) => string;
+}
+
+/** Returns the plan with its final commits and notes for the user, or a refusal if a hook or signing failed. */
+export async function applyCommitRules(
+  io: GitIo,
+  top: string,
+  plan: LandPlan,
+  rules: CommitRules,
+): Promise<(LandPlan & { readonly notes: readonly string[] }) | LandRefusal> {
+  const repository = await repositoryAt(io, top);
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const drafts: (CommitText & { readonly task: string; readonly parent: string })[] = [];
+  for (const [i, { task, was, commit }] of plan.commits.entries()) {
+    const [before, draft] = [await readCommit(io, was, inside), await readCommit(io, commit, inside)];
+    const message = before.tree === draft.tree ? undefined : rules.rebased?.(draft.message, plan.commits.length - 1 - i);
+    drafts.push({ ...draft, task, parent: draft.parents[0]!, message: message ?? draft.message });
+  }
+  const notes: string[] = [];
+  let messages: readonly string[] = drafts.map(({ message }) => message);
+  const hooks = await findCommitHooks(io, repository);
+  const named = hooks.names.join(', ');
+  if (named !== '' && !rules.hooks) notes.push(`hooks skipped (--no-verify): ${named}`);
+  else if (named !== '') {
+    await removeTree(rules.scratch);
+    const run = { hooks, branch: plan.branch, commits: drafts, into: rules.scratch, prepare: rules.prepare };
+    let ran: HookOutcome;
+    try {
+      ran = await runHooks(io, repository, run);
+    } finally {
+      await removeTree(rules.scratch);
+    }
+    if (!ran.ok) {
+      const message = `the ${ran.hook} hook ${ran.what} the commit of ${ran.task}; nothing was landed`;
+      return { ok: false, reason: 'hook', message, todo: remedyFor(ran.hook), paths: ran.lines };
+    }
+    messages = ran.messages.map((message, i) => withSkeinTrailers(message, drafts[i]!.message));
+    notes.push(`hooks accepted every commit: ${named}`);
+    if (ran.kept.length > 0) notes.push(`the hooks ran your version of files that this run changes: ${ran.kept.join(', ')}`);
+  }
+  const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
+  if (setting.exitCode !== 0) return signingRefusal(setting.stderr);
+  const signs = setting.stdout.toString().trim() === 'true';
+  let parent = plan.from;
+  const commits: LandPlan['commits'][number][] = [];
+  for (const [i, draft] of drafts.entries()) {
+    const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: messages[i]! };
+    if (signs) {
+      const signed = await sign(io, repository, text);
+      if (signed.exitCode !== 0) return signingRefusal(signed.stderr);
+      parent = signed.stdout.toString().trim();
+    } else parent = commitId(text) === plan.commits[i]!.commit ? commitId(text) : await writeCommit(repository.objects, text);
+    commits.push({ ...plan.commits[i]!, commit: parent });
+  }
+  if (signs) notes.push('every commit is signed (commit.gpgSign), with you as its committer');
+  const kind = commits.every(({ was, commit }) => was === commit) ? 'fastForward' : 'rebase';
+  return { ...plan, kind, to: parent, commits, notes };
+}
+
+function remedyFor(hook: HookName): string {
+  const skip = '`skein land --no-verify` skips the hooks';
+  return hook === 'pre-commit'
+    ? `add the hook's command to \`checks:\` in skein.yaml, so that agents must pass it; ${skip}`
+    : `set \`commit-message\` in skein.yaml for the next run, for example "feat: {title}"; ${skip}`;
+}
+
+function signingRefusal(stderr: Buffer): LandRefusal {
+  return {
+    ok: false,
+    reason: 'signing',
+    message: 'commit.gpgSign is set and a commit could not be signed; nothing was landed',
+    todo: 'unlock the key in gpg-agent or ssh-agent, so that `git commit -S` asks for nothing, then run `skein land` again',
+    paths: stderr.toString().trim().split('\n'),
+  };
+}
+
+/** Restores the `Skein-Run` and `Skein-Task` trailers that identify a landed task, if a hook removed them. */
+function withSkeinTrailers(message: string, original: string): string {
+  if (parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
+  return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task): .*\n/gm)?.join('') ?? ''}`;
+}
+
+/** The user is the committer, because a signature is verified against the committer's address. */
+function sign(io: GitIo, { top }: Repository, commit: CommitText): ReturnType<GitIo['exec']> {
+  const [, name = '', email = '', date = ''] = /^(.*) <(.*)> (.*)$/.exec(commit.authorLine) ?? [];
+  const settings = [...DURABLE, 'i18n.commitEncoding=UTF-8'].flatMap((setting) => ['-c', setting]);
+  const author = { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email, GIT_AUTHOR_DATE: `@${date}` };
+  return runAsUser(
+    io,
+    top,
+    [...settings, 'commit-tree', '-S', commit.tree, ...commit.parents.flatMap((parent) => ['-p', parent]), '-F', '-'],
+    author,
+    commit.message,
+  );
+}

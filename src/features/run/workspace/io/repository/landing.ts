@@ -1,0 +1,187 @@
+/**
+ * Lands checked changes by moving the run's branch. The ref update is the commit point: before it nothing has landed, and after
+ * it the whole batch has. Recovery after a crash reads the ref to tell which. This file never touches a working tree or any of
+ * the user's refs.
+ *
+ *   verified ──▶ (update-ref, durable) ──▶ ref moved ──▶ done
+ *     └ crash: nothing landed, run again      └ crash: landed; running again returns `already`
+ */
+import type { work } from '../../../../../core/contracts/index.ts';
+import { ActivityError, type ActivityFunction } from '../../../../../runtime/embedded/activity.ts';
+import { commitId, type CommitText, readCommit, trailers, writeCommit } from './commits.ts';
+import { type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
+import { baseRef, runBranchRef } from './names.ts';
+import { workingTreesOnBranch, moveRef, readRef } from './refs.ts';
+
+export type LandStep = 'verified' | 'ref moved' | 'done';
+export const LAND_STEPS: readonly LandStep[] = ['verified', 'ref moved', 'done'];
+
+const REASON_MAX = 1000; // length limit of the reflog message
+
+export interface LandOptions {
+  /** Called after each step, so that tests can interrupt the landing there. */
+  readonly checkpoint?: (step: LandStep) => void | Promise<void>;
+}
+
+export interface Landing {
+  readonly task: string;
+  readonly fence: number;
+  readonly commit: string;
+  /** The commit's `Skein-Run` trailer, needed because task ids repeat between runs. */
+  readonly run: string;
+}
+
+export function landActivity(options: LandOptions = {}): ActivityFunction<work.LandPayload, work.LandResult> {
+  return async (payload, io) => {
+    const repository = await repositoryAt(io, payload.repository);
+    const { branch, expected, chain } = payload;
+    const finalCommits = await buildFinalCommits(io, repository, payload);
+    // This is only an early check. The compare-and-swap below handles any change after it.
+    const found = await readRef(io, repository, branch);
+    if (found !== expected) return resolveMovedBranch(io, repository, payload, finalCommits, found);
+    const [elsewhere] = await workingTreesOnBranch(io, repository, branch);
+    if (elsewhere !== undefined) {
+      const name = branch.replace('refs/heads/', '');
+      throw new ActivityError(
+        `target checked out elsewhere: ${name} is checked out in ${elsewhere}; switch that to another branch`,
+        { retryable: true },
+      );
+    }
+    const commits = finalCommits.map(({ id }) => id);
+    const commit = commits.at(-1)!;
+    await Promise.all(
+      finalCommits.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
+    );
+    await options.checkpoint?.('verified');
+    const why = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
+    if (!(await moveRef(io, repository, branch, commit, expected, why)))
+      return resolveMovedBranch(io, repository, payload, finalCommits, await readRef(io, repository, branch));
+    await options.checkpoint?.('ref moved');
+    await options.checkpoint?.('done');
+    return { ok: true, commit, already: false, commits };
+  };
+}
+
+interface FinalCommit {
+  readonly id: string;
+  readonly text: CommitText;
+}
+
+/**
+ * Builds the commits to land: the checked trees with their final messages. Throws if `payload.commit` adds anything beyond
+ * `payload.chain`.
+ */
+async function buildFinalCommits(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly FinalCommit[]> {
+  const { branch, commit, expected, chain } = payload;
+  const inside = { cwd: repository.commonDir, gitDir: repository.commonDir };
+  const drafts = await Promise.all(chain.map((one) => readCommit(io, one.commit, inside)));
+  const chainParent = drafts[0]?.parents[0];
+  const readTreeId = async (sha: string): Promise<string> => (await readCommit(io, sha, inside)).tree;
+  const isValidChain =
+    chainParent !== undefined &&
+    chain.at(-1)!.commit === commit &&
+    drafts.every(
+      ({ parents, message }) =>
+        parents.length === 1 || trailers(message, 'Skein-Merge')[0]?.split(' ')[0] === parents.slice(1).join(),
+    ) &&
+    drafts.every((draft, i) => draft.parents[0] === (i === 0 ? chainParent : chain[i - 1]!.commit)) &&
+    (chainParent === expected || (await readTreeId(chainParent)) === (await readTreeId(expected)));
+  if (!isValidChain) {
+    const detail = `${commit} has commits outside its batch since ${expected}: it was not checked as the next commit of ${branch}`;
+    throw new ActivityError(detail, { retryable: false });
+  }
+  let parent = expected;
+  return drafts.map((draft, i) => {
+    const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: chain[i]!.message ?? draft.message };
+    const isSame = draft.parents[0] === parent && text.message === draft.message;
+    parent = isSame ? chain[i]!.commit : commitId(text);
+    return { id: parent, text };
+  });
+}
+
+/**
+ * Handles a branch that is not at `expected`. An earlier try whose outcome was lost may have landed all or part of the chain,
+ * possibly with different messages, so commits are recognised by their trailers as well as by id.
+ */
+async function resolveMovedBranch(
+  io: GitIo,
+  repository: Repository,
+  payload: work.LandPayload,
+  finalCommits: readonly FinalCommit[],
+  found: string | null,
+): Promise<work.LandResult> {
+  const gained = found === null ? [] : await readLog(io, repository, [found, `^${payload.expected}`]);
+  const commitByKey = new Map(gained.flatMap(({ commit, message }) => parseLandingKeys(message).map((key) => [key, commit] as const)));
+  const ids = new Set(gained.map(({ commit }) => commit));
+  const commits: string[] = [];
+  for (const { id, text } of finalCommits) {
+    const there = ids.has(id) ? id : commitByKey.get(parseLandingKeys(text.message).at(-1) ?? '');
+    if (there === undefined) break;
+    commits.push(there);
+  }
+  if (commits.length === finalCommits.length) return { ok: true, commit: commits.at(-1)!, already: true, commits };
+  const base = await readRef(io, repository, baseRef(payload.run));
+  const lost = await readLog(io, repository, [
+    payload.expected,
+    ...[found, base].flatMap((sha) => (sha === null ? [] : [`^${sha}`])),
+  ]);
+  const removed = lost.flatMap(parseLanding).flatMap((one) => (commitByKey.has(landingKey(one)) ? [] : [one.task]));
+  const result = { ok: false, found, landed: commits.length, commits, removed } as const;
+  if (found === null) return result;
+  return { ...result, tree: (await readCommit(io, found, { cwd: repository.commonDir, gitDir: repository.commonDir })).tree };
+}
+
+/**
+ * Reads from a run's branch what has landed, oldest first: the commits since its base with a `Skein-Task: <id> <fence>` trailer.
+ */
+export async function recoverLandings(io: GitIo, top: string, run: string): Promise<readonly Landing[]> {
+  const repository = await repositoryAt(io, top);
+  const [tip, base] = await Promise.all([readRef(io, repository, runBranchRef(run)), readRef(io, repository, baseRef(run))]);
+  if (tip === null) return [];
+  return (await readLog(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(parseLanding);
+}
+
+/** Limits how many of the newest commits are read, for example when the base is unknown. No run has more tasks than this. */
+const LANDINGS_MAX = 10_000;
+
+/** Identifies a landing independently of its commit id, so that it is also recognised in rewritten commits. */
+const landingKey = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
+
+/**
+ * Returns the keys of all landings named in a commit message. A squashed commit has several, in messages indented by four spaces.
+ */
+export function parseLandingKeys(message: string): readonly string[] {
+  let run = '';
+  const keys: string[] = [];
+  for (const [, name, value] of message.matchAll(/^(?: {4})?Skein-(Run|Task): (.*)$/gm)) {
+    if (name === 'Run') run = value!.trim();
+    else keys.push(`${run} ${value!.trim()}`);
+  }
+  return keys;
+}
+
+export interface LoggedCommit {
+  readonly commit: string;
+  /** The author date, which rebasing and signing preserve. */
+  readonly authored: string;
+  readonly message: string;
+}
+
+/** The commits of a range, oldest first. */
+export async function readLog(io: GitIo, repository: Repository, range: readonly string[]): Promise<readonly LoggedCommit[]> {
+  const format = ['-z', '--format=%H %at%n%B', '--encoding=UTF-8', `--max-count=${LANDINGS_MAX}`, '--no-show-signature'];
+  const log = await gitOk(io, ['log', ...format, ...range, '--'], { cwd: repository.commonDir, gitDir: repository.commonDir });
+  return log
+    .split('\0')
+    .filter((entry) => entry !== '')
+    .map((entry) => {
+      const [commit = '', authored = ''] = entry.slice(0, entry.indexOf('\n')).split(' ');
+      return { commit, authored, message: entry.slice(entry.indexOf('\n') + 1) };
+    })
+    .toReversed();
+}
+
+export function parseLanding({ commit, message }: LoggedCommit): readonly Landing[] {
+  const [, task, fence] = /^(.+) (\d+)$/.exec(trailers(message, 'Skein-Task').at(-1) ?? '') ?? [];
+  return task === undefined ? [] : [{ task, fence: Number(fence), commit, run: trailers(message, 'Skein-Run').at(-1) ?? '' }];
+}

@@ -1,0 +1,125 @@
+/**
+ * Builds a git tree from a workspace's changes, applying the user's clean filters. A path keeps the filter that the base commit
+ * assigns to it, regardless of the agent's edits to `.gitattributes`, so content that should be encrypted is never stored as
+ * plaintext.
+ */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { work } from '../../../../../core/contracts/index.ts';
+import type { BaseSnapshot } from './base.ts';
+import { filterFailure } from './checkout.ts';
+import { attributeLine, type Conversions, filtersByPath, lacksLfsContent, unconfiguredFilterMessage, withFilters } from './filters.ts';
+import { gitFailure, git, type GitIo, gitOk, type GitOptions, type Repository } from './git.ts';
+import { GITLINK, isNamed } from './index-file.ts';
+import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
+import { type ClassifiedChanges, tryLstat } from './classify-changes.ts';
+import { editTree, type TreeEntry } from './trees.ts';
+
+export interface Staging {
+  readonly repository: Repository;
+  readonly conversions: Conversions;
+  readonly base: BaseSnapshot;
+  readonly baseTree: string;
+  /** Git options whose index contains the base and whose working tree is the workspace. */
+  readonly onDisk: GitOptions;
+  /** Returns the same options with a git directory private to this attempt, which has the user's attributes. */
+  readonly converting: () => GitOptions;
+}
+
+/** Above these limits, one git process is faster than writing the objects in this process, and does not block the event loop. */
+const DIRECT_FILES_MAX = 16;
+const DIRECT_BYTES_MAX = 256 * 1024;
+
+/** Returns the new tree, and a violation for each change that could not be staged. */
+export async function stage(
+  io: GitIo,
+  staging: Staging,
+  found: ClassifiedChanges,
+): Promise<{ readonly tree: string; readonly violations: readonly work.Violation[] }> {
+  const tree = await writeDirectly(io, staging, found);
+  if (tree !== null) return { tree, violations: [] };
+  const violations = await updateIndex(io, staging, found);
+  return { tree: await gitOk(io, ['write-tree'], staging.onDisk), violations };
+}
+
+/** Fast path that writes a few small files without starting git, if no conversion applies. Returns null for any other change. */
+async function writeDirectly(io: GitIo, staging: Staging, { removed, written, gitlinks }: ClassifiedChanges): Promise<string | null> {
+  const { repository, conversions, base, baseTree, onDisk } = staging;
+  const converts = base.hasAttributes || conversions.attributes !== '' || conversions.settings.length > 0;
+  const knowsModes = !repository.traits.some((line) => /^core\.(filemode|symlinks) (?!true$)/.test(line));
+  if (converts || !knowsModes || gitlinks.length > 0 || written.some(isAttributes)) return null;
+  if (written.length + removed.length > DIRECT_FILES_MAX) return null;
+  const edits = new Map<string, TreeEntry | null>(removed.map((path) => [path, null]));
+  const blobs: LooseObject[] = [];
+  for (const path of written) {
+    const file = tryLstat(join(onDisk.workTree!, path));
+    if (file?.isFile() !== true || file.size > DIRECT_BYTES_MAX) return null;
+    const blob = looseObject('blob', readFileSync(join(onDisk.workTree!, path)), baseTree);
+    blobs.push(blob);
+    edits.set(path, { mode: (file.mode & 0o100n) === 0n ? '100644' : '100755', sha: blob.sha });
+  }
+  await Promise.all(blobs.map((blob) => writeObject(repository.objects, blob)));
+  return editTree(io, { ...onDisk, objects: repository.objects }, baseTree, edits);
+}
+
+const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
+
+async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges): Promise<readonly work.Violation[]> {
+  const { conversions, base, onDisk } = staging;
+  const violations: work.Violation[] = [];
+  const refuse = (detail: string): void => void violations.push({ rule: 'unsafe-path', detail });
+  const feed = async (args: readonly string[], paths: readonly string[], options: GitOptions): Promise<void> => {
+    if (paths.length === 0) return;
+    const command = ['update-index', ...args, '-z', '--stdin'];
+    const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
+    if (done.code !== 0 && options.userEnvironment === true) return refuse(`a git filter failed: ${filterFailure(done.err)}`);
+    if (done.code !== 0) throw gitFailure(command, options, done);
+    for (const [, path] of done.err.matchAll(/^Ignoring path (.*)$/gm)) refuse(`${path}: git does not accept this name`);
+  };
+  const add = (paths: readonly string[], options: GitOptions): Promise<void> => feed(['--add', '--replace'], paths, options);
+  const reassigns = found.written.some(isAttributes) || found.removed.some(isAttributes);
+
+  if (!reassigns && !base.assignsFilters && !conversions.assignsFilters) {
+    await feed(['--force-remove'], found.removed, onDisk);
+    await add(found.written, conversions.attributes === '' ? onDisk : staging.converting());
+  } else {
+    const options = staging.converting();
+    const gone = new Set(found.removed);
+    const kept = reassigns
+      ? base.entries.flatMap(({ mode, path }) => (mode.startsWith('100') && !gone.has(path) ? [path] : []))
+      : [];
+    const paths = [...new Set([...found.written, ...kept])];
+    const before = await filtersByPath(io, options, paths);
+    await feed(['--force-remove'], found.removed, onDisk);
+    await add(
+      found.written.filter((path) => isAttributes(path) && !before.has(path)),
+      options,
+    );
+    const after = reassigns ? await filtersByPath(io, options, paths) : before;
+    const written = new Set(found.written);
+    const filters = new Map<string, string | undefined>();
+    for (const path of paths) {
+      const required = before.get(path);
+      const filter = required ?? after.get(path);
+      if (required !== undefined && after.get(path) !== required)
+        refuse(`${path}: the change to .gitattributes takes the git filter "${required}" off this file; keep the filter`);
+      if (!written.has(path)) continue;
+      if (required !== undefined && !conversions.drivers.has(required)) refuse(`${path}: ${unconfiguredFilterMessage(required)}`);
+      else if (filter !== undefined && lacksLfsContent(conversions, filter, join(onDisk.workTree!, path)))
+        refuse(`${path}: its Git LFS content is not on this machine, only the pointer; run \`git lfs pull\` in the repository`);
+      else filters.set(path, filter);
+    }
+    const lines = [...filters].map(([path, filter]) => attributeLine(path, filter));
+    writeFileSync(join(options.gitDir!, 'info', 'attributes'), `${conversions.attributes}\n${lines.join('')}`);
+    const names = [...filters.values()].filter((name) => name !== undefined).filter((name) => conversions.drivers.has(name));
+    await add(
+      [...filters.keys()],
+      names.length === 0 ? options : withFilters(options, staging.repository, conversions, names, 'clean'),
+    );
+  }
+  if (found.gitlinks.length > 0) {
+    const stdin = found.gitlinks.map(({ sha, path }) => `${GITLINK} ${sha}\t${path}\0`).join('');
+    await gitOk(io, ['update-index', '-z', '--index-info'], { ...onDisk, stdin });
+  }
+  return violations;
+}

@@ -1,0 +1,168 @@
+/**
+ * Copies selected commits of a run onto another branch. It never resolves a conflict on its own. A conflicting file gets the
+ * version that the run produced when it merged the other side, minus the changes of the tasks that are left out.
+ */
+import { buildCommit, readCommit, writeCommit } from './commits.ts';
+import { mergeTrees } from './compose.ts';
+import { GIT_EMAIL, type GitIo, gitOk } from './git.ts';
+import type { LoggedCommit } from './landing.ts';
+import { contains, mergeCommits, type Merged, type ObjectOptions } from './merge-commits.ts';
+import { findTreeEntry } from './resolve-conflicts.ts';
+import { editTree, listTreeFiles } from './trees.ts';
+
+export interface LandedCommit extends LoggedCommit {
+  readonly task: string;
+}
+
+export interface Blocked {
+  readonly ok: false;
+  readonly conflicts: readonly string[];
+  /** The run has to merge this commit first. */
+  readonly merge?: string;
+  /** A left-out task whose change cannot be separated from this one. */
+  readonly entangled?: string;
+  /** Why derived files could not be regenerated. */
+  readonly failure?: string;
+}
+
+/** Applies the difference between `base` and `change` to `onto`. */
+export type Rebase = (commits: {
+  readonly base: string;
+  readonly onto: string;
+  readonly change: string;
+}) => Promise<{ readonly ok: true; readonly tree: string } | Blocked>;
+
+export interface TransplantPlan {
+  /** The tip of the run's branch. */
+  readonly tip: string;
+  /** The commit of the target branch that the result builds on, or null if it shares no history with the run. */
+  readonly upstream: string | null;
+  /** The commits of the tasks to exclude from the result, oldest first. */
+  readonly leftOut: readonly LandedCommit[];
+  /** Other branches that the result builds on, to which people may have pushed. */
+  readonly heads?: readonly string[];
+  readonly rebase?: Rebase | undefined;
+}
+
+type TransplantResult = { readonly ok: true; readonly commit: string } | Blocked;
+
+export class Transplant {
+  readonly #io: GitIo;
+  readonly #options: ObjectOptions;
+  readonly #plan: TransplantPlan;
+  /** Files that already have their final version, which later commits must not change. */
+  readonly #settled = new Set<string>();
+
+  constructor(io: GitIo, options: ObjectOptions, plan: TransplantPlan) {
+    [this.#io, this.#options, this.#plan] = [io, options, plan];
+  }
+
+  /**
+   * Cherry-picks `commit` onto `onto`, or returns `onto` if the result is empty. For a merge commit, only the agent's edits
+   * outside the conflicts are picked.
+   */
+  async pick(commit: string, onto: string): Promise<TransplantResult> {
+    const [io, options] = [this.#io, this.#options];
+    const original = await readCommit(io, commit, options);
+    const [parent, merged] = original.parents as [string, string?];
+    if (parent === onto && merged === undefined) return { ok: true, commit };
+    let base = parent;
+    if (merged !== undefined) {
+      if (!(await contains(io, options, onto, merged))) return { ok: true, commit: onto };
+      const started = await mergeCommits(io, options, parent, merged);
+      const tree = (await this.#withFiles(started.tree, started.ok ? [] : started.conflicts, commit)) ?? original.tree;
+      if (tree === original.tree) return { ok: true, commit: onto };
+      base = await this.#temporaryCommit(tree);
+    }
+    const sides = { base, onto, change: commit };
+    const rebased = await this.#plan.rebase?.(sides);
+    if (rebased?.ok === false && rebased.failure !== undefined) return rebased;
+    const resolved = await this.#resolve(rebased?.ok === true ? rebased : await mergeTrees(io, options, sides));
+    if (!resolved.ok) return resolved;
+    // Once a conflict was resolved, keep even an empty commit, because its trailers record that the task is on the branch.
+    if (this.#settled.size === 0 && resolved.tree === (await readCommit(io, onto, options)).tree)
+      return { ok: true, commit: onto };
+    return { ok: true, commit: await writeCommit(options.objects, { ...original, tree: resolved.tree, parents: [onto] }) };
+  }
+
+  /**
+   * Returns a commit that has both `head` and `other` as ancestors. `squashed` lists commits of `head` whose changes `other`
+   * contains under different ids.
+   */
+  async merge(head: string, other: string, message: string, squashed: readonly string[]): Promise<TransplantResult> {
+    const [io, options] = [this.#io, this.#options];
+    if (await contains(io, options, head, other)) return { ok: true, commit: head };
+    if (await contains(io, options, other, head)) return { ok: true, commit: other };
+    let merged = await mergeCommits(io, options, head, other);
+    for (const base of squashed) {
+      const rest = merged.ok ? merged : await mergeTrees(io, options, { base, onto: other, change: head });
+      if (rest.ok) merged = rest;
+    }
+    const resolved = await this.#resolve(merged);
+    if (!resolved.ok) return resolved;
+    const parts = {
+      tree: resolved.tree,
+      parent: head,
+      merged: other,
+      message,
+      author: 'Skein',
+      time: Math.floor(Date.now() / 1000),
+    };
+    return { ok: true, commit: await writeCommit(options.objects, buildCommit(parts)) };
+  }
+
+  async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
+    const [io, options] = [this.#io, this.#options];
+    const { tip, upstream, leftOut, heads = [] } = this.#plan;
+    const conflicts = merged.ok ? [] : merged.conflicts;
+    const paths = new Set([...conflicts, ...this.#settled]);
+    if (paths.size === 0) return merged;
+    const blocked = { ok: false, conflicts } as const;
+    if (upstream === null) return blocked;
+    const isInTheWay = (other: Merged): boolean => !other.ok && other.conflicts.some((path) => paths.has(path));
+    for (const head of heads) {
+      const committers = await gitOk(
+        io,
+        ['log', '--format=%ce', '--full-history', head, `^${tip}`, `^${upstream}`, '--', ...paths],
+        options,
+      );
+      if (committers.split('\n').some((email) => email !== '' && email !== GIT_EMAIL)) return { ...blocked, merge: head };
+    }
+    const whole = await mergeCommits(io, options, tip, upstream);
+    if (isInTheWay(whole)) return { ...blocked, merge: upstream };
+
+    let source = await this.#temporaryCommit(whole.tree);
+    const upstreamFiles = await listTreeFiles(io, options, (await readCommit(io, upstream, options)).tree);
+    for (const { commit, task } of leftOut.toReversed()) {
+      const { parents } = await readCommit(io, commit, options);
+      if (parents.length > 1) continue;
+      const applied = await mergeTrees(io, options, { base: parents[0]!, onto: upstream, change: commit });
+      const files = await listTreeFiles(io, options, applied.tree);
+      // Skip a left-out task that does not affect these files, or whose change the target branch already has.
+      if (!isInTheWay(applied) && [...paths].every((path) => files.get(path) === upstreamFiles.get(path))) continue;
+      const reverted = await mergeTrees(io, options, { base: commit, onto: source, change: parents[0]! });
+      if (isInTheWay(reverted)) return { ...blocked, entangled: task };
+      source = await this.#temporaryCommit(reverted.tree);
+    }
+    // If the run has no merge commit, the conflict was never resolved. The target branch may have deliberately reverted an
+    // earlier task.
+    if ((await gitOk(io, ['rev-list', '--merges', '--first-parent', '-1', tip, `^${upstream}`], options)) === '') return blocked;
+    const tree = await this.#withFiles(merged.tree, paths, source);
+    for (const path of tree === null ? [] : paths) this.#settled.add(path);
+    return tree === null ? blocked : { ok: true, tree };
+  }
+
+  /**
+   * Returns `tree` with `paths` replaced by their versions in `commit`, or null if a file would replace a directory or the
+   * reverse.
+   */
+  async #withFiles(tree: string, paths: Iterable<string>, commit: string): Promise<string | null> {
+    const edits = new Map<string, Awaited<ReturnType<typeof findTreeEntry>>>();
+    for (const path of paths) edits.set(path, await findTreeEntry(this.#io, this.#options, commit, path, /blob|commit/));
+    return editTree(this.#io, this.#options, tree, edits);
+  }
+
+  #temporaryCommit(tree: string): Promise<string> {
+    return writeCommit(this.#options.objects, buildCommit({ tree, parent: null, message: 'stand-in\n', author: 'agent', time: 0 }));
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Creates and discards the workspace of an attempt: a private git repository with a detached HEAD at a given commit. It inherits
+ * no branches, remotes, hooks, stash or configuration, and changes to these do not affect the user. The user's objects are read
+ * through alternates and never written. `take.ts` later collects what the agent changed.
+ */
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { work } from '../../../../../core/contracts/index.ts';
+import type { ActivityFunction, ActivityIo } from '../../../../../runtime/embedded/activity.ts';
+import type { Places } from '../../../../../runtime/embedded/places.ts';
+import { excludeRules } from './base.ts';
+import { checkOutPooled } from './checkout.ts';
+import { releaseCheckout } from './checkout-pool.ts';
+import { readCommit } from './commits.ts';
+import { mergeTrees } from './compose.ts';
+import { gitOk, repositoryAt, runtimeDirectory } from './git.ts';
+import { type Entry, parseIndex } from './index-file.ts';
+import { attemptDirectory, runtimeGitPath, taskDirectory } from './names.ts';
+import { removeInBackground, removeTree } from './remove-tree.ts';
+import { ancestorFolders } from './scrub.ts';
+
+export interface WorkspaceOptions {
+  readonly places: Places;
+  /** Installs dependencies into a fresh tree. The files that it creates are not treated as part of the agent's change. */
+  readonly prepare?: (payload: work.WorkspacePayload, tree: string, io: ActivityIo) => Promise<void>;
+}
+
+const FENCE_FILE = 'fence';
+
+/**
+ * The path of the index saved right after checkout, where the agent cannot write. It lets `take.ts` read only the files modified
+ * since.
+ */
+export const baseIndexPath = (attempt: string, base: string): string => join(attempt, `${base}.index`);
+/** The path of the index with the earlier attempt's change, if the workspace started with one. */
+export const earlierIndexPath = (attempt: string): string => join(attempt, 'earlier.index');
+
+/**
+ * Git configuration of the workspace. An agent can commit without setting `user.name`, and commits are not signed and start no
+ * other programs.
+ */
+const CLONE_CONFIG: readonly string[] = [
+  '[core]',
+  '\tlogAllRefUpdates = true',
+  '\thooksPath = /dev/null',
+  '\tfsmonitor = false',
+  '[index]',
+  '\tversion = 2',
+  '[user]',
+  '\tname = Agent',
+  '\temail = agent@localhost',
+  '[commit]',
+  '\tgpgSign = false',
+  '[gc]',
+  '\tauto = 0',
+  '[maintenance]',
+  '\tauto = false',
+];
+
+export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
+  return (payload, io) => {
+    const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
+    return serialized(attempt, () => make(attempt, payload, io));
+  };
+
+  async function make(attempt: string, payload: work.WorkspacePayload, io: ActivityIo): Promise<work.WorkspaceResult> {
+    const started = performance.now();
+    const repository = await repositoryAt(io, payload.repository);
+    const tree = join(attempt, 'tree');
+    // Remove whatever a crashed try left, so that the same payload always gives the same clean workspace.
+    await removeAttempt(attempt, options.places);
+    mkdirSync(attempt, { recursive: true });
+    writeFileSync(join(attempt, FENCE_FILE), String(payload.fence));
+    const earlier = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
+    const wanted = { into: tree, tree: earlier ?? payload.base, head: payload.base, config: CLONE_CONFIG };
+    const { inTree, index } = await checkOutPooled(io, repository, wanted);
+    writeFileSync(join(tree, '.git', 'info', 'exclude'), excludeRules(repository));
+    if (earlier !== null) {
+      // Keep the earlier change as uncommitted edits, with HEAD and the index at the base.
+      await gitOk(io, ['read-tree', '--reset', payload.base], inTree);
+      writeFileSync(earlierIndexPath(attempt), index);
+    }
+    writeFileSync(baseIndexPath(attempt, payload.base), earlier === null ? index : readFileSync(join(tree, '.git', 'index')));
+    if (options.prepare !== undefined) {
+      await options.prepare(payload, tree, io);
+      const prepared = untracked(tree, parseIndex(index, repository.objectFormat)!);
+      if (prepared.length > 0) writeFileSync(join(attempt, 'prepared'), prepared.join('\0'));
+    }
+    return { path: tree, applied: earlier !== null, ms: Math.round(performance.now() - started) };
+  }
+
+  /** Returns the tree of `payload.base` with the change of `from` applied, or null if they conflict. */
+  async function earlierChange(
+    payload: work.WorkspacePayload,
+    from: string,
+    io: ActivityIo,
+    places: Places,
+  ): Promise<string | null> {
+    const repository = await repositoryAt(io, payload.repository);
+    const runtime = runtimeDirectory(runtimeGitPath(places, payload.run), repository);
+    const gitOptions = { cwd: runtime, gitDir: runtime, objects: repository.objects };
+    const change = await readCommit(io, from, gitOptions);
+    const parent = change.parents[0];
+    if (parent === undefined) return null;
+    const merged = await mergeTrees(io, gitOptions, { base: parent, onto: payload.base, change: from });
+    return merged.ok ? merged.tree : null;
+  }
+}
+
+export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
+  return async (payload) => {
+    const attempt = taskDirectory(options.places, payload.run, payload.follows ?? payload.task);
+    await serialized(attempt, async () => {
+      if (readAttemptFence(attempt) <= payload.fence) await removeAttempt(attempt, options.places);
+    });
+    await removeTree(attemptDirectory(options.places, payload.run, payload.task, payload.fence));
+    return null;
+  };
+}
+
+function removeAttempt(attempt: string, places: Places): Promise<void> {
+  releaseCheckout(join(attempt, 'tree'));
+  return removeInBackground(attempt, places.trash);
+}
+
+/** Returns the fencing token of the attempt that the directory was created for, or 0 if it is not recorded. */
+export function readAttemptFence(attempt: string): number {
+  try {
+    return Number(readFileSync(join(attempt, FENCE_FILE), 'utf8')) || 0;
+  } catch {
+    return 0;
+  }
+}
+
+const queues = new Map<string, Promise<unknown>>();
+
+/** Serializes operations on one directory, because discarding an attempt can overlap with starting the next. */
+async function serialized<T>(directory: string, step: () => Promise<T>): Promise<T> {
+  const turn = (queues.get(directory) ?? Promise.resolve()).then(step, step);
+  queues.set(directory, turn);
+  try {
+    return await turn;
+  } finally {
+    if (queues.get(directory) === turn) queues.delete(directory);
+  }
+}
+
+/**
+ * Lists the paths in `tree` that are not in `entries`, including ignored ones. An entirely untracked folder is listed once,
+ * ending in `/`.
+ */
+function untracked(tree: string, entries: readonly Entry[]): readonly string[] {
+  const known = new Set(['.git', ...entries.map(({ path }) => path)]);
+  const folders = ancestorFolders(entries);
+  const found: string[] = [];
+  const visit = (folder: string): void => {
+    for (const entry of readdirSync(join(tree, folder), { withFileTypes: true })) {
+      const path = `${folder}${entry.name}`;
+      if (known.has(path) || path.includes('\uFFFD')) continue;
+      if (!entry.isDirectory()) found.push(path);
+      else if (folders.has(`${path}/`)) visit(`${path}/`);
+      else found.push(`${path}/`);
+    }
+  };
+  visit('');
+  return found;
+}

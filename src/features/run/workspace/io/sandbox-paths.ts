@@ -1,0 +1,112 @@
+/** Computes which paths a sandboxed program can read: the repository, the user's tools and Skein itself, with secrets hidden. */
+import { existsSync, readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { basename, delimiter, dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { credentialPaths } from './environment/credentials.ts';
+import { type WorkingTreeSurvey, surveyWorkingTree } from './environment/survey.ts';
+import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
+import type { Exec } from '../../../../runtime/embedded/index.ts';
+import { externalLinkTargets } from './environment/link-node-modules.ts';
+import { realPath, within } from '../../../../runtime/embedded/paths.ts';
+
+export interface RepositorySurvey extends WorkingTreeSurvey {
+  /** Directories outside the repository that its installed packages link to. */
+  readonly outside: readonly string[];
+}
+
+/**
+ * Wraps `exec` so that sandboxed programs can read `also` and what the user can read, except for secrets and Skein's
+ * `stateDirectories`.
+ */
+export function withSandboxPaths(exec: Exec, repository: string, also: readonly string[], stateDirectories: readonly string[] = []): Exec {
+  const surveyed = cachedSurveyor();
+  return async (argv, { sandbox, ...options }) => {
+    if (sandbox === undefined) return exec(argv, options);
+    const view = sandboxVisibility(argv, options.env, sandbox, { repository, found: await surveyed(repository), also, homes: stateDirectories, read: [] });
+    return exec(argv, { ...options, sandbox: { ...sandbox, ...view } });
+  };
+}
+
+/** The directory of Skein's package, plus the `node_modules` around it if there is one. Goals run programs from there. */
+export const SKEIN_CODE_PATHS: readonly string[] = skeinCodePaths(dirname(fileURLToPath(import.meta.url)));
+
+function skeinCodePaths(from: string): readonly string[] {
+  let top = from;
+  while (!existsSync(join(top, 'package.json')) && dirname(top) !== top) top = dirname(top);
+  return basename(dirname(top)) === 'node_modules' ? [top, dirname(top)] : [top];
+}
+
+export const VERSION: string = (JSON.parse(readFileSync(join(SKEIN_CODE_PATHS[0]!, 'package.json'), 'utf8')) as { version: string })
+  .version;
+
+/**
+ * Returns a function that scans each repository once and caches the result. It assumes that nothing is installed during a run.
+ */
+export function cachedSurveyor(): (repository: string) => Promise<RepositorySurvey> {
+  const known = new Map<string, Promise<RepositorySurvey>>();
+  const scan = async (repository: string): Promise<RepositorySurvey> => ({
+    ...(await surveyWorkingTree(repository)),
+    outside: await externalLinkTargets(repository),
+  });
+  return (repository) => known.get(repository) ?? known.set(repository, scan(repository)).get(repository)!;
+}
+
+interface SandboxPathInputs {
+  readonly repository: string;
+  readonly found: RepositorySurvey;
+  readonly also: readonly string[];
+  /** State directories, which contain Skein's keys and stores. */
+  readonly homes: readonly string[];
+  /** Paths that the user made readable, in absolute form. */
+  readonly read: readonly string[];
+}
+
+const real = (paths: readonly string[]): string[] => paths.flatMap((path) => realPath(path) ?? []);
+
+/** Returns the paths that the sandbox must expose and hide for one program. */
+export function sandboxVisibility(
+  argv: readonly string[],
+  env: Readonly<Record<string, string>>,
+  sandbox: Sandbox,
+  { repository, found, also, homes, read }: SandboxPathInputs,
+): { readable: string[]; hidden: string[] } {
+  const roots = real([repository, homedir()]);
+  const keys = real([...homes, join(repository, '.skein')]);
+  const secrets = [...new Set([...keys, ...real(found.secrets), ...credentialPaths(process.env, found.gitDirectory)])];
+  const isSecret = (path: string): boolean => secrets.some((secret) => within(realPath(path) ?? path, secret));
+  // A deliberately passed variable, such as KUBECONFIG, grants access to the file that it names.
+  const passed = Object.values(env).filter((value) => value.startsWith('/') && !value.includes(delimiter) && isSecret(value));
+  const listed = [...(sandbox.readable ?? []), ...read, ...passed];
+  const exactly = new Set([...roots, ...real([...listed, ...sandbox.writable])]);
+  // Granting a directory, or an agent's own state directory, includes its contents. Skein's keys are exposed only if named
+  // explicitly.
+  const below = [...real(read), ...real(sandbox.writable).filter((path) => !roots.some((root) => within(root, path)))];
+  const isGranted = (path: string): boolean =>
+    exactly.has(path) || (!keys.includes(path) && below.some((directory) => within(path, directory)));
+  const tools = (process.env.PATH ?? '').split(delimiter);
+  return {
+    readable: [
+      repository,
+      homedir(),
+      ...also,
+      ...tools,
+      ...found.outside,
+      ...listed,
+      ...pathsInShellCommand(argv).filter((path) => !isSecret(path)),
+    ],
+    hidden: [...(sandbox.hidden ?? []), ...secrets.filter((path) => !isGranted(path))],
+  };
+}
+
+const PATHS_MAX = 16; // each path is a mount, and a longer list is probably data rather than programs
+
+/**
+ * Returns the parent directories of the absolute paths in an `sh -c` command. For a path directly in / or /tmp, returns the path
+ * itself.
+ */
+function pathsInShellCommand(argv: readonly string[]): string[] {
+  const line = /(?:^|\/)sh$/.test(argv[0] ?? '') && argv[1] === '-c' ? (argv[2] ?? '') : '';
+  const paths = line.split(/[\s'"=;&|()<>]+/).filter((word) => word.startsWith('/'));
+  return paths.slice(0, PATHS_MAX).map((path) => (['/', '/tmp'].includes(dirname(path)) ? path : dirname(path)));
+}

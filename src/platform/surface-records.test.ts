@@ -1,0 +1,26 @@
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { expect, onTestFinished, test } from 'vitest';
+import { openSurfaceRecords } from './surface-records.ts';
+
+test('records of a newer version are refused and kept', async () => {
+  const top = mkdtempSync(join(tmpdir(), 'skein-kept-'));
+  onTestFinished(() => rmSync(top, { recursive: true }));
+  const { value: kept } = await openSurfaceRecords(top, 'a2a');
+  await kept.put('task', 7);
+  await kept.close();
+  const setVersion = (version) => {
+    const hosts = join(top, '.skein', 'hosts');
+    const database = new DatabaseSync(join(hosts, readdirSync(hosts)[0], 'store.db'));
+    database.exec(`UPDATE record SET version = ${version}`);
+    database.close();
+  };
+  setVersion(2);
+  expect((await openSurfaceRecords(top, 'a2a')).problem.what).toContain('newer Skein (format 2');
+  setVersion(1);
+  const { value: again } = await openSurfaceRecords(top, 'a2a');
+  expect([...again.before]).toEqual([['task', 7]]);
+  await again.close();
+});

@@ -1,0 +1,92 @@
+/**
+ * The policy gate and the halt record of the simulated reference fleet. The policy denies risky work during one time window. This
+ * class remembers each halt order and when it became durable, and reports any effect that starts despite a denial or a halt.
+ */
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Gate, HaltRecord } from '../../../core/ports/index.ts';
+import { LEASE_MS, type SimHalt, SimHaltRegister } from '../halt.ts';
+import type { Simulation } from '../simulation.ts';
+import type { FleetOptions } from './options.ts';
+import type { ReportViolation } from './checkers.ts';
+
+const POLICY = 'spine';
+const ALL = 'global';
+
+/** The input to the policy: part of an activity's payload or of a message. */
+export interface PolicyInput {
+  readonly risky: boolean;
+}
+
+export class FleetAuthority {
+  readonly gate: Gate;
+  /** Each host's halt port, which survives its restarts. */
+  readonly halts: readonly SimHalt[];
+  readonly #simulation: Simulation;
+  readonly #denied: FleetOptions['denied'];
+  readonly #names: readonly string[];
+  readonly #report: ReportViolation;
+  readonly #register: SimHaltRegister;
+  /** The newest durable order for each scope, and when it became durable. */
+  readonly #durable = new Map<string, { readonly record: HaltRecord; readonly since: Millis }>();
+  #epoch = 0;
+
+  constructor(simulation: Simulation, { denied }: FleetOptions, names: readonly string[], report: ReportViolation) {
+    this.#simulation = simulation;
+    this.#denied = denied;
+    this.#names = names;
+    this.#report = report;
+    this.gate = {
+      policy: POLICY,
+      decide: ({ kind, id, input }) => {
+        const verdict = this.#denies(input as PolicyInput) ? 'deny' : 'allow';
+        return { verdict, id: `${kind}/${id}`, policy: POLICY, reason: 'risky-tasks' };
+      },
+    };
+    this.#register = new SimHaltRegister({
+      timeline: simulation.timeline,
+      random: simulation.random.stream('halts'),
+      delayMax: () => simulation.faults.messageDelayMax,
+    });
+    this.halts = names.map(() => this.#register.port(() => simulation.now));
+  }
+
+  /** Halts a host, or all hosts if `host` is -1, and resumes after `lasts`. */
+  halt(host: number, lasts: Millis): void {
+    const scope = host < 0 ? ALL : `host/${this.#names[host]!}`;
+    const ends = this.#appendOrder(scope, 'HALTED');
+    this.#simulation.timeline.after(lasts, () => void this.#appendOrder(scope, 'RUNNING', ends));
+  }
+
+  /** Checks an effect that is starting on a host. The last argument has the halt orders that the host has received, by scope. */
+  checkEffect(host: number, what: string, input: PolicyInput, received: ReadonlyMap<string, HaltRecord>): void {
+    if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);
+    const { now } = this.#simulation;
+    for (const scope of [ALL, `host/${this.#names[host]!}`]) {
+      if (received.get(scope)?.state === 'HALTED')
+        this.#report('halt', `${what} on host ${host}, which had received the halt of ${scope}`);
+      const durable = this.#durable.get(scope);
+      if (durable?.record.state === 'HALTED' && now >= durable.since + LEASE_MS)
+        this.#report('halt', `${what} on host ${host}, ${now - durable.since} ms after the halt of ${scope} was durable`);
+    }
+  }
+
+  /** Appends an order and returns its epoch. `ends` is the epoch of the halt that it lifts. */
+  #appendOrder(scope: string, state: HaltRecord['state'], ends?: number): number {
+    this.#epoch += 1;
+    const { now } = this.#simulation;
+    const order = { scope, epoch: this.#epoch, state, by: 'operator', reason: 'drill', at: now };
+    const record: HaltRecord = ends === undefined ? order : { ...order, ends };
+    this.#register.append(record, () => {
+      this.#simulation.record('halt', scope, record.epoch);
+      const known = this.#durable.get(scope);
+      if (known === undefined || known.record.epoch < record.epoch)
+        this.#durable.set(scope, { record, since: this.#simulation.now });
+    });
+    return record.epoch;
+  }
+
+  #denies({ risky }: PolicyInput): boolean {
+    const [from, until] = this.#denied;
+    return risky && this.#simulation.now >= from && this.#simulation.now < until;
+  }
+}

@@ -1,0 +1,305 @@
+/**
+ * The clients of the simulated reference fleet. They submit tasks and counter increments, resending until acknowledged. They
+ * operate on registers one request at a time, without retries. They write each cell of the replicated board sequentially. The
+ * replies are recorded, and the fleet's final state is checked against them.
+ */
+import { host as hostContracts } from '../../../core/contracts/index.ts';
+import { type Id, type IdSource, idSource, type Millis, HighChurnMap, type Random } from '../../../core/kernel/index.ts';
+import type { Bus } from '../../../core/ports/index.ts';
+import { type Contract, type Envelope, makeEnvelope } from '../../../core/protocol/index.ts';
+import { checkLinearizability, type Operation, type SequentialModel } from '../../../core/structures/index.ts';
+import { EPOCH } from '../clock.ts';
+import type { SimNetwork } from '../network.ts';
+import type { Simulation } from '../simulation.ts';
+import {
+  Add,
+  type RegisterReply,
+  Answered,
+  type Cell,
+  CellSet,
+  Change,
+  type RegisterOperation,
+  Read,
+  Retry,
+  SetCell,
+  Submit,
+} from './contracts.ts';
+import type { FleetOptions } from './options.ts';
+import type { ReportViolation } from './checkers.ts';
+
+export const CALLERS = 4;
+export const REGISTERS = 3;
+export const CELLS = 3;
+const RESEND_MS: Millis = 1500;
+const REPLY_TIMEOUT_MS: Millis = 2500; // after this timeout, the operation's result counts as unknown
+const LINEARIZABILITY_STEPS_MAX = 400_000;
+
+interface Write {
+  /** The index of the newest acknowledged write when this one was made. */
+  readonly seen: number;
+  answered: boolean;
+}
+
+interface Writer {
+  readonly key: string;
+  readonly writes: Write[];
+  version: { readonly round: number; readonly by: number };
+  seen: number;
+}
+
+export class Callers {
+  readonly #simulation: Simulation;
+  readonly #options: FleetOptions;
+  readonly #hosts: readonly string[];
+  readonly #report: ReportViolation;
+  readonly #random: Random;
+  readonly #ids: IdSource = idSource('ca11e4000001', 1);
+  readonly #buses: readonly Bus[];
+  readonly #network: SimNetwork;
+  /** Messages sent but not acknowledged, by id. */
+  readonly #unacknowledged = new HighChurnMap<string, Envelope>();
+  readonly #waiting = new HighChurnMap<string, (data: unknown) => void>();
+  readonly #history: Operation<RegisterOperation, RegisterReply>[] = [];
+  readonly #writers: Writer[];
+  readonly submitted: Set<string> = new Set();
+  readonly acknowledged: Set<string> = new Set();
+  readonly added: Map<string, number> = new Map();
+  /** The number of scheduled or unfinished operations. */
+  #busy = 0;
+
+  constructor(simulation: Simulation, options: FleetOptions, network: SimNetwork, hosts: readonly string[], report: ReportViolation) {
+    this.#simulation = simulation;
+    this.#options = options;
+    this.#hosts = hosts;
+    this.#report = report;
+    this.#network = network;
+    this.#random = simulation.random.stream('callers');
+    this.#writers = Array.from({ length: CELLS }, (_, n) => ({
+      key: `cell-${n}`,
+      writes: [],
+      version: { round: 0, by: 0 },
+      seen: -1,
+    }));
+    this.#buses = Array.from({ length: CALLERS }, (_, n) => {
+      const bus = network.port(callerAddress(n));
+      bus.attach(callerAddress(n), (envelope) => this.#receive(envelope));
+      return bus;
+    });
+    this.#plan();
+  }
+
+  /** True once every request has been sent and has been answered or has timed out. */
+  get done(): boolean {
+    return this.#busy === 0 && this.#unacknowledged.size === 0;
+  }
+
+  /** Called when a host reports a message as durable or as a duplicate. */
+  onAcknowledged(envelope: Envelope): void {
+    if (!envelope.source.startsWith('agent:')) return;
+    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#onAck(id), envelope.id);
+  }
+
+  /** Called when a host permanently rejects a message. */
+  onRefused(envelope: Envelope): void {
+    if (!envelope.source.startsWith('agent:')) return;
+    this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#unacknowledged.delete(id), envelope.id);
+  }
+
+  /** Asks a host to retry one of its dead letters. */
+  retryLetter(host: number, key: string): void {
+    this.#sendReliably(0, hostContracts.RetryDead, { key }, this.#hosts[host]!, `${key}/retry/${this.#ids.next()}`);
+  }
+
+  retry(task: string): void {
+    this.#sendReliably(0, Retry, { task }, this.#hosts[taskHostIndex(task, this.#hosts.length)]!, `${task}/retry/${this.#ids.next()}`);
+  }
+
+  /** Checks the final cell values and the linearizability of the registers against the replies that the clients received. */
+  end(cells: ReadonlyMap<string, number>): void {
+    for (const { key, writes } of this.#writers) this.#checkCell(key, writes, cells.get(key) ?? 0);
+    const verdict = checkLinearizability(REGISTER, this.#history, LINEARIZABILITY_STEPS_MAX);
+    if (verdict.verdict === 'ok') return;
+    const what = verdict.verdict === 'unknown' ? `not decided for ${verdict.parts.join(' ')}` : verdict.violation.part;
+    this.#report('linearizable', what);
+  }
+
+  /**
+   * A cell must contain the last acknowledged write, a later one, or an unacknowledged one, which may take effect at any time.
+   */
+  #checkCell(key: string, writes: readonly Write[], found: number): void {
+    const last = writes.findLastIndex(({ answered }) => answered) + 1;
+    if (last === 0 || found >= last) return;
+    if (found > 0 && !writes[found - 1]!.answered) return;
+    const seen = writes[last - 1]!.seen + 1;
+    this.#report('converged', `${key} holds write ${found}, but the acknowledged write ${last} was made after seeing ${seen}`);
+  }
+
+  #plan(): void {
+    const { tasks, adds, storm, riskyShare } = this.#options;
+    const { timeline } = this.#simulation;
+    const random = this.#random.stream('plan');
+    const last = Math.max(1, Math.floor(storm * 0.9));
+    const at = (run: () => void): void => {
+      this.#busy += 1;
+      timeline.after(200 + random.below(last), () => {
+        this.#busy -= 1;
+        run();
+      });
+    };
+    for (let n = 0; n < tasks; n++) {
+      const data = { task: `task-${n}`, cell: random.below(16), risky: random.chance(riskyShare) };
+      at(() => this.#submit(n % CALLERS, data));
+    }
+    for (let n = 0; n < adds; n++) {
+      const key = `tally-${n % 3}`;
+      at(() => this.#add(n % CALLERS, key));
+    }
+    for (let caller = 0; caller < CALLERS; caller++) this.#operate(caller, this.#options.operations);
+    for (const writer of this.#writers) this.#write(writer, this.#options.writes);
+  }
+
+  #submit(caller: number, data: { task: string; cell: number; risky: boolean }): void {
+    this.submitted.add(data.task);
+    this.#sendReliably(caller, Submit, data, this.#hosts[taskHostIndex(data.task, this.#hosts.length)]!, data.task);
+  }
+
+  #add(caller: number, key: string): void {
+    this.added.set(key, (this.added.get(key) ?? 0) + 1);
+    this.#sendReliably(caller, Add, { key }, this.#hosts[0]!, `${key}/${this.added.get(key)}`);
+  }
+
+  /** Sends a message repeatedly, with one idempotency key, until it is acknowledged. */
+  #sendReliably<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): void {
+    const envelope = this.#envelope(caller, contract, data, audience, idempotencyKey);
+    this.#unacknowledged.set(envelope.id, envelope);
+    this.#resend(caller, envelope);
+  }
+
+  #resend(caller: number, envelope: Envelope): void {
+    if (!this.#unacknowledged.has(envelope.id)) return;
+    this.#buses[caller]!.send(envelope);
+    this.#simulation.timeline.after(RESEND_MS, () => this.#resend(caller, envelope));
+  }
+
+  #onAck(id: Id): void {
+    const envelope = this.#unacknowledged.get(id);
+    if (envelope === undefined) return;
+    this.#unacknowledged.delete(id);
+    if (envelope.type === Submit.type) this.acknowledged.add((envelope.data as { task: string }).task);
+  }
+
+  #receive({ type, data }: Envelope): boolean {
+    const key = type === Answered.type ? (data as RegisterReply).op : type === CellSet.type ? cellName(data as Cell) : '';
+    const onReply = this.#waiting.get(key);
+    if (onReply !== undefined) {
+      this.#waiting.delete(key);
+      onReply(data);
+    }
+    return true;
+  }
+
+  /** Waits for a reply, with a timeout. */
+  #await(key: string, onReply: (data: unknown) => void, onTimeout: () => void): void {
+    this.#waiting.set(key, onReply);
+    this.#simulation.timeline.after(REPLY_TIMEOUT_MS, () => {
+      if (this.#waiting.delete(key)) onTimeout();
+    });
+  }
+
+  #operate(caller: number, left: number): void {
+    if (left === 0) return;
+    const random = this.#random.stream(`operation ${caller} ${left}`);
+    const { timeline } = this.#simulation;
+    this.#busy += 1;
+    timeline.after(50 + random.below(1500), () => {
+      const register = random.below(REGISTERS);
+      const [op, value, expected] = [`${caller}/${left}`, 1 + random.below(5), random.below(6)];
+      const does = (['read', 'write', 'cas', 'read'] as const)[random.below(4)]!;
+      const input: RegisterOperation = { op, register: `r${register}`, does, value, expected, caller: callerAddress(caller) };
+      const calledAt = timeline.now;
+      const next = (returned: Operation<RegisterOperation, RegisterReply>['returned']): void => {
+        this.#busy -= 1;
+        this.#history.push({ client: caller, input, calledAt, returned });
+        this.#operate(caller, left - 1);
+      };
+      this.#await(
+        op,
+        (data) => next({ at: timeline.now, output: data as RegisterReply }),
+        () => next(null),
+      );
+      const contract = does === 'read' ? Read : Change;
+      const audience = this.#hosts[register % this.#hosts.length]!;
+      this.#buses[caller]!.send(this.#envelope(caller, contract, input, audience, op));
+    });
+  }
+
+  /** Performs the remaining writes one after another, each carrying the version of the last acknowledged one. */
+  #write(writer: Writer, left: number): void {
+    if (left === 0) return;
+    const random = this.#random.stream(`${writer.key} ${left}`);
+    this.#busy += 1;
+    // Every second write follows almost at once, so that it may reach a host whose clock is behind.
+    const pause = left % 2 === 0 ? 20 + random.below(100) : 100 + random.below(2500);
+    this.#simulation.timeline.after(pause, () => {
+      const write: Write = { seen: writer.seen, answered: false };
+      writer.writes.push(write);
+      const value = writer.writes.length;
+      const data = { key: writer.key, ...writer.version, value, caller: callerAddress(0) };
+      this.#await(
+        `${writer.key}/${value}`,
+        (cell) => {
+          this.#busy -= 1;
+          const { round, by } = cell as Cell;
+          write.answered = true;
+          writer.version = { round, by };
+          writer.seen = value - 1;
+          this.#write(writer, left - 1);
+        },
+        () => {
+          this.#busy -= 1;
+          this.#write(writer, left - 1);
+        },
+      );
+      this.#buses[0]!.send(
+        this.#envelope(0, SetCell, data, this.#hosts[random.below(this.#hosts.length)]!, `${writer.key}/${value}`),
+      );
+    });
+  }
+
+  #envelope<T>(caller: number, contract: Contract<T>, data: T, audience: string, idempotencyKey: string): Envelope<T> {
+    const time = this.#simulation.now + EPOCH;
+    const source = `agent:fleet/caller-${caller}`;
+    return makeEnvelope(contract, data, { id: this.#ids.next(), source, time, subject: 'call', audience, idempotencyKey });
+  }
+}
+
+const REGISTER: SequentialModel<number, RegisterOperation, RegisterReply> = {
+  initial: 0,
+  identity: (state) => state,
+  part: ({ register }) => register,
+  isRead: ({ does }, { ok }) => does === 'read' || !ok,
+  step: (state, { does, value, expected }, answer) => {
+    if (answer !== null && answer.value !== state) return undefined;
+    if (does === 'read') return state;
+    const ok = does === 'write' || state === expected;
+    if (answer !== null && answer.ok !== ok) return undefined;
+    return ok ? value : state;
+  },
+};
+
+function callerAddress(caller: number): string {
+  return `caller:${caller}`;
+}
+
+function sourceAddress({ source }: Envelope): string {
+  return `caller:${source.slice(source.lastIndexOf('-') + 1)}`;
+}
+
+function cellName({ key, value }: Cell): string {
+  return `${key}/${value}`;
+}
+
+/** Returns the host that owns a task. Tasks are spread over all hosts. */
+export function taskHostIndex(task: string, hosts: number): number {
+  return Number(task.slice(task.indexOf('-') + 1)) % hosts;
+}

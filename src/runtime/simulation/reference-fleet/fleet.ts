@@ -1,0 +1,386 @@
+/**
+ * The reference fleet: a small distributed workload that tests the real host under simulated faults. This file starts its hosts
+ * and clients in virtual time, injects the incidents drawn from the seed, and checks the final state. Each host runs four actors:
+ * a dispatcher (`desk`), a worker pool (`crew`), a replicated map (`board`) and `counters`.
+ *
+ *   clients ─▶ dispatchers ─lease─▶ worker pools ─activity─▶ an external resource guarded by fencing tokens
+ *   boards ◀─gossip─▶ boards          counters ─ordered stream─▶ counters of the next host
+ */
+import type { Millis, Random } from '../../../core/kernel/index.ts';
+import type { Gate, LedgerEntry, Outcome, RecordWrite, Actor } from '../../../core/ports/index.ts';
+import { validatorLibrary, type Crypto } from '../../../core/protocol/index.ts';
+import { Fence } from '../../../core/structures/index.ts';
+import type { SimActivityContext, ActivityStep, SimActivity } from '../activities.ts';
+import { Oscillator } from '../clock.ts';
+import { codecWire } from '../codec-wire.ts';
+import { simCrypto } from '../crypto.ts';
+import { SimHost, type SimPorts } from '../host.ts';
+import { SimNetwork } from '../network.ts';
+import { SimDisk } from '../store.ts';
+import { type Scenario, simulate, type Simulation, type SimulationResult } from '../simulation.ts';
+import { FleetAuthority } from './authority.ts';
+import { Board } from './board.ts';
+import { FLEET_CONTRACTS } from './contracts.ts';
+import { Callers } from './callers.ts';
+import { Counters, type CountersView } from './counters.ts';
+import { APPLY, type ApplyPayload, type ApplyResult, WorkerPool } from './worker-pool.ts';
+import { Dispatcher, type FleetShape, type TaskRecord } from './dispatcher.ts';
+import type { FleetOptions, Incident } from './options.ts';
+import { Payments } from './payments.ts';
+import { DiskWatch } from './disk-watch.ts';
+import { LedgerWatch } from './ledger-watch.ts';
+import { type HostWatch, type ReportViolation, type EffectObserver, watchPorts, watchActor } from './checkers.ts';
+
+/** Hooks through which a test injects a bug, to prove that a checker finds it. They are never set otherwise. */
+export interface FleetBugInjection {
+  /** Wraps an actor inside its checker, to simulate a bug in the actor. */
+  room?(actor: Actor, host: number): Actor;
+  /** Wraps an actor outside its checker, to simulate a bug in the host. */
+  around?(actor: Actor, host: number): Actor;
+  tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
+  gate?(gate: Gate): Gate;
+  admits?(admits: FenceCheck): FenceCheck;
+  /** The worst crash that the disks really survive, when that is less than the fleet expects. */
+  readonly survives?: 'process-kill';
+  /** Creates a faulty disk for each host. */
+  disk?(): SimDisk;
+  /** Tampers with a ledger after it was signed and before it is checked. */
+  ledger?(entries: readonly LedgerEntry[]): readonly LedgerEntry[];
+}
+
+/** The external resource's fencing check. It rejects a token older than the newest that it has seen for the task. */
+export type FenceCheck = (task: string, fence: number) => boolean;
+
+/** Longer than leases, retries and the slowest recovery of a lost stream entry. */
+const QUIET: Millis = 120_000;
+const AFTERGLOW: Millis = 3000;
+const SETTLE_CHECK_MS: Millis = 500;
+const OPERATOR_EVERY: Millis = 3000;
+const RETRIES_MAX = 3;
+const REALM = 'fleet';
+const IDEMPOTENCY_KEYS_MIN = 1024; // enough for a small fleet; a host reallocates the table at every start
+
+export function runFleet(
+  options: FleetOptions,
+  injection: FleetBugInjection = {},
+  more: { trace?: boolean; crypto?: Crypto } = {},
+): SimulationResult {
+  validatorLibrary(); // fail now if the schema library is missing, or its errors would look like injected faults
+  const { seed, storm, faults } = options;
+  return simulate(
+    { seed, storm, faults, quiet: QUIET, afterglow: AFTERGLOW, eventsMax: 4_000_000, trace: more.trace === true },
+    (simulation) => new FleetWorld(simulation, options, injection, more.crypto),
+  );
+}
+
+interface Actors {
+  readonly desk: Dispatcher;
+  readonly crew: WorkerPool;
+  readonly board: Board;
+  readonly counters: Counters;
+}
+
+export class FleetWorld implements Scenario {
+  readonly simulation: Simulation;
+  readonly hosts: readonly SimHost[];
+  readonly callers: Callers;
+  readonly #options: FleetOptions;
+  readonly #addresses: readonly string[];
+  readonly #network: SimNetwork;
+  readonly #oscillators: readonly Oscillator[];
+  readonly #actors: Actors[] = [];
+  readonly #watches: readonly HostWatch[];
+  readonly #plant: FleetBugInjection;
+  readonly #admits: FenceCheck;
+  /** The fencing token under which each task last changed the resource. */
+  readonly #changed = new Map<string, number>();
+  readonly #tasks = new Map<string, TaskRecord>();
+  readonly #retries = new Map<string, number>();
+  readonly #open = new Set<string>();
+  readonly #authority: FleetAuthority;
+  readonly #payments: Payments;
+  readonly #report: ReportViolation = (checker, detail) => this.simulation.violation(checker, detail);
+  #settled = false;
+
+  constructor(simulation: Simulation, options: FleetOptions, injection: FleetBugInjection = {}, crypto: Crypto = simCrypto) {
+    this.simulation = simulation;
+    this.#options = options;
+    this.#plant = injection;
+    const { timeline } = simulation;
+    const names = Array.from({ length: options.hosts }, (_, n) => n.toString(16).padStart(12, '0'));
+    this.#addresses = names.map((name) => `host:${REALM}/${name}`);
+    this.#network = new SimNetwork({
+      timeline,
+      random: simulation.random.stream('network'),
+      faults: () => simulation.faults,
+      ...(options.codec ? { wire: codecWire(crypto, FLEET_CONTRACTS) } : {}),
+      onLost: (why, from, to) => simulation.record('lost', why, from, to),
+    });
+    this.#watches = names.map((name) => ({
+      disk: new DiskWatch(),
+      halts: new Map(),
+      ledger: options.codec ? new LedgerWatch(crypto, REALM, name) : null,
+    }));
+    const fences = new Map<string, Fence>();
+    const admits: FenceCheck = (task, fence) => {
+      const known = fences.get(task) ?? new Fence();
+      fences.set(task, known);
+      return known.admit(fence);
+    };
+    this.#admits = injection.admits?.(admits) ?? admits;
+    this.#oscillators = options.clocks.map(({ offset, ppm }) => new Oscillator(timeline, offset, ppm));
+    this.callers = new Callers(simulation, options, this.#network, this.#addresses, this.#report);
+    const table = new Map<string, SimActivity>([[APPLY, { orphan: true, run: (payload, context) => this.#work(payload, context) }]]);
+    this.#authority = new FleetAuthority(simulation, options, names, this.#report);
+    const { gate, halts } = this.#authority;
+    this.#payments = new Payments(names.length);
+    this.hosts = names.map(
+      (host, me) =>
+        new SimHost({
+          simulation,
+          realm: REALM,
+          host,
+          rooms: this.#actorFactories(me, injection),
+          table,
+          gate: injection.gate?.(gate) ?? gate,
+          halt: halts[me]!,
+          survives: injection.survives ?? 'os-crash',
+          disk: injection.disk?.() ?? new SimDisk(injection.survives !== undefined),
+          idempotencyKeysMax: Math.max(IDEMPOTENCY_KEYS_MIN, 8 * (options.tasks + options.adds)),
+          oscillator: this.#oscillators[me]!,
+          bus: this.#network.port(this.#addresses[me]!),
+          onCommitted: (writes, loaded) => {
+            this.#payments.onCommitted(me, writes, loaded);
+            this.#onCommitted(writes);
+          },
+          onRefused: (envelope) => this.callers.onRefused(envelope),
+          onAcknowledged: (envelope) => this.callers.onAcknowledged(envelope),
+          tamper: (ports) => {
+            const watched = watchPorts(ports, this.hosts[me]!.store, this.#watches[me]!, this.#effectChecker(me), this.#report);
+            return injection.tamper?.(watched, simulation) ?? watched;
+          },
+        }),
+    );
+    for (const host of this.hosts) host.start();
+    for (const [index, incident] of options.incidents.entries())
+      if (incident.at >= 0) timeline.at(incident.at, () => this.#injectIncident(incident, index));
+    timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
+    timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
+  }
+
+  calm(): void {
+    this.#network.heal();
+    for (const halt of this.#authority.halts) halt.heal();
+    for (const host of this.hosts) host.start();
+    this.#signLedgers();
+  }
+
+  settled(): boolean {
+    return this.#settled;
+  }
+
+  end(): void {
+    const { submitted, acknowledged, added } = this.callers;
+    for (const task of submitted) {
+      const known = this.#tasks.get(task);
+      if (acknowledged.has(task) && this.#onDisk(task) === null)
+        this.#report('acknowledged', `${task} is not stored on any host`);
+      else if (acknowledged.has(task) && !this.#isFinished(known)) this.#report('liveness', `${task} is ${known?.state ?? 'unknown'}`);
+    }
+    const views = this.#actors.map(({ counters }) => counters.query());
+    for (const [key, times] of added) {
+      const tally = views[0]!.tallies.get(key) ?? 0;
+      if (tally !== times) this.#report('twice', `${key} was counted ${tally} times, not ${times}`);
+    }
+    for (const [n, { taken, paid }] of views.entries()) {
+      for (const [task, times] of paid) if (times !== 1) this.#report('twice', `${task} was paid ${times} times`);
+      const from = (n + views.length - 1) % views.length;
+      if (taken.get(from) !== this.#options.entries)
+        this.#report('liveness', `host ${n} has ${taken.get(from) ?? 0} entries of ${from}`);
+    }
+    const boards = this.#boards();
+    if (new Set(boards).size > 1) this.#report('converged', `the boards differ: ${boards.join(' | ')}`);
+    this.#checkLedgers();
+    this.callers.end(new Map(this.#actors[0]!.board.query().map(({ key, value }) => [key, value])));
+  }
+
+  #signLedgers(): void {
+    for (const [n, { ledger }] of this.#watches.entries()) ledger?.sign(this.hosts[n]!.store.entries());
+  }
+
+  #checkLedgers(): void {
+    this.#signLedgers();
+    for (const [n, { ledger }] of this.#watches.entries()) {
+      if (ledger === null) continue;
+      const entries = this.hosts[n]!.store.entries();
+      const problem = ledger.verify(this.#plant.ledger?.(entries) ?? entries);
+      if (problem !== null) this.#report('ledger', `host ${n}: ${problem}`);
+    }
+  }
+
+  /** Returns the total heartbeats of all agents since their hosts last started. */
+  beats(): number {
+    return this.#actors.reduce((sum, { crew }) => sum + crew.query(), 0);
+  }
+
+  counters(): readonly CountersView[] {
+    return this.#actors.map(({ counters }) => counters.query());
+  }
+
+  #actorFactories(me: number, injection: FleetBugInjection): readonly (() => Actor)[] {
+    const { hosts, agents, lease, beatEvery, entries } = this.#options;
+    const shape: FleetShape = { hosts: this.#addresses, me, lease, beatEvery };
+    const rows = Math.floor(agents / hosts) + (me < agents % hosts ? 1 : 0);
+    const make = (): Actors => ({
+      desk: new Dispatcher(shape),
+      crew: new WorkerPool(shape, rows),
+      board: new Board(shape),
+      counters: new Counters(shape, entries),
+    });
+    this.#actors[me] = make();
+    const watched = (actor: Actor): Actor => {
+      const inner = watchActor(injection.room?.(actor, me) ?? actor, () => this.#oscillators[me]!.now(), this.#effectChecker(me), this.#report);
+      return injection.around?.(inner, me) ?? inner;
+    };
+    // A host recreates all its actors on each load, in this order.
+    return [
+      () => {
+        this.#actors[me] = make();
+        return watched(this.#actors[me].desk);
+      },
+      () => watched(this.#actors[me]!.crew),
+      () => watched(this.#actors[me]!.board),
+      () => watched(this.#actors[me]!.counters),
+    ];
+  }
+
+  *#work({ task, cell, fence }: ApplyPayload, { random }: SimActivityContext): Generator<ActivityStep, Outcome<ApplyResult>, void> {
+    yield { at: 'begun', wait: 20 + random.below(this.#options.workMax) };
+    const done = this.#change(task, cell, fence);
+    yield { at: 'applied', wait: 1 + random.below(50) };
+    if (!done) return { status: 'failed', retryable: false, detail: `${task} has a newer fence than ${fence}` };
+    return { status: 'done', value: { fence } };
+  }
+
+  #change(task: string, cell: number, fence: number): boolean {
+    this.simulation.record('change', task, cell, fence);
+    if (!this.#admits(task, fence)) return false;
+    const before = this.#changed.get(task) ?? 0;
+    if (fence < before) this.#report('stale-fence', `cell ${cell}: ${task} under fence ${fence} after ${before}`);
+    this.#changed.set(task, fence);
+    return true;
+  }
+
+  #effectChecker(host: number): EffectObserver {
+    return (what, input) => this.#authority.checkEffect(host, what, input, this.#watches[host]!.halts);
+  }
+
+  #onCommitted(writes: readonly RecordWrite[]): void {
+    for (const { room, table, value } of writes) {
+      if (room !== 'desk' || table !== 'task' || value === null) continue;
+      const task = JSON.parse(value) as TaskRecord;
+      this.#tasks.set(task.task, task);
+      if (this.#isFinished(task)) this.#open.delete(task.task);
+      else this.#open.add(task.task);
+    }
+  }
+
+  #isFinished(task: TaskRecord | undefined): boolean {
+    if (task?.state === 'done') return true;
+    // A task that is still denied after all retries counts as finished.
+    return task?.state === 'dead' && (this.#retries.get(task.task) ?? 0) >= RETRIES_MAX && task.reason === 'denied';
+  }
+
+  #onDisk(task: string): string | null {
+    for (const host of this.hosts) {
+      const found = host.store.record('desk', 'task', task);
+      if (found !== null) return found;
+    }
+    return null;
+  }
+
+  /** Plays the operator, who retries dead letters: denied ones a few times, and all others until they succeed. */
+  #retryDeadLetters(): void {
+    for (const { task, state, reason } of this.#tasks.values()) {
+      if (state !== 'dead') continue;
+      const retries = this.#retries.get(task) ?? 0;
+      if (reason === 'denied' && retries >= RETRIES_MAX) continue;
+      this.#retries.set(task, retries + 1);
+      this.callers.retry(task);
+    }
+    this.#payments.retry((host, key) => this.callers.retryLetter(host, key));
+    this.simulation.timeline.after(OPERATOR_EVERY, () => this.#retryDeadLetters());
+  }
+
+  #checkSettled(): void {
+    const { entries } = this.#options;
+    const count = this.#actors.length;
+    this.#settled =
+      this.callers.done &&
+      this.hosts.every(({ alive }) => alive) &&
+      [...this.#open].every((task) => this.#isFinished(this.#tasks.get(task))) &&
+      this.#tasks.size === this.callers.submitted.size &&
+      [...this.#tasks.values()].every(({ task, state }) => state !== 'done' || this.#payments.isSettled(task)) &&
+      this.#actors.every(({ counters }, n) => counters.query().taken.get((n + count - 1) % count) === entries) &&
+      new Set(this.#boards()).size === 1;
+    if (!this.#settled) this.simulation.timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
+  }
+
+  #boards(): readonly string[] {
+    return this.#actors.map(({ board }) =>
+      board
+        .query()
+        .map(({ key, round, by, value }) => `${key} ${round}.${by}=${value}`)
+        .join(' '),
+    );
+  }
+
+  #injectIncident(incident: Incident, index: number): void {
+    const { faults } = this.simulation;
+    this.simulation.record('incident', incident.kind, index);
+    if (faults !== this.simulation.stormFaults) return;
+    switch (incident.kind) {
+      case 'partition':
+        return this.#partition(incident.hosts, incident.oneWay, incident.lasts);
+      case 'clog':
+        return this.#clogLinks(incident.links, incident.lasts, this.simulation.random.stream(`incident ${index}`));
+      case 'crash':
+        return this.hosts[incident.host]!.crash(incident.power ? 'os-crash' : 'process-kill');
+      case 'halt':
+        return this.#authority.halt(incident.host, incident.lasts);
+      case 'clock':
+        this.#oscillators[incident.host]!.step(incident.by);
+    }
+  }
+
+  /** Partitions some hosts from the others. If `oneWay` is set, only their outgoing messages are lost. */
+  #partition(side: readonly number[], oneWay: boolean, lasts: Millis): void {
+    const inside = new Set(side);
+    const links: (readonly [string, string])[] = [];
+    for (const from of inside) {
+      for (let to = 0; to < this.#addresses.length; to++) {
+        if (inside.has(to)) continue;
+        links.push([this.#addresses[from]!, this.#addresses[to]!]);
+        if (!oneWay) links.push([this.#addresses[to]!, this.#addresses[from]!]);
+      }
+    }
+    for (const [from, to] of links) this.#network.cut(from, to);
+    for (const host of inside) this.#authority.halts[host]!.partition();
+    const healings = this.#network.healings;
+    this.simulation.timeline.after(lasts, () => {
+      for (const host of inside) this.#authority.halts[host]!.heal();
+      if (this.#network.healings === healings) for (const [from, to] of links) this.#network.mend(from, to);
+    });
+  }
+
+  /** Clogs the links one after another and releases them in a different order. */
+  #clogLinks(links: readonly (readonly [number, number])[], lasts: Millis, random: Random): void {
+    for (const [from, to] of links) {
+      const [begins, ends] = [random.below(lasts), lasts + random.below(lasts)];
+      this.simulation.timeline.after(begins, () => {
+        if (this.simulation.faults === this.simulation.stormFaults)
+          this.#network.clog(this.#addresses[from]!, this.#addresses[to]!, this.simulation.now + ends - begins);
+      });
+    }
+  }
+}

@@ -1,0 +1,25 @@
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervisor/sandbox.ts';
+
+describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (full) without overlays', () => {
+  it('can write to a copy of a preserved directory, and cannot write to a large one or to a layer', async () => {
+    const base = mkdtempSync('/var/tmp/skein-no-layers-');
+    onTestFinished(() => rmSync(base, { recursive: true }));
+    const [small, large, layer] = ['small', 'large', 'layer'].map((name) => join(base, name)) as [string, string, string];
+    for (const directory of [small, large, layer]) {
+      mkdirSync(directory);
+      writeFileSync(join(directory, 'file'), 'old');
+    }
+    writeFileSync(join(large, 'data'), Buffer.alloc(21 * 1024 * 1024));
+    const script = 'for d in small large layer; do (printf new >$d/file) 2>/dev/null; cat $d/file; done';
+    const sandbox = { mode: 'full', writable: [base], preserved: [small, large], layers: [layer], network: false } as const;
+    const wrapped = await sandboxed(['/bin/sh', '-c', script], base, sandbox, false);
+    if (!wrapped.ok) throw new Error(wrapped.why);
+    const { stdout } = spawnSync(wrapped.argv[0]!, wrapped.argv.slice(1), { stdio: ['ignore', 'pipe', 'inherit', 'pipe'] });
+    expect([stdout.toString(), wrapped.release!()]).toEqual(['newoldold', '']);
+    expect(readFileSync(join(small, 'file'), 'utf8')).toBe('old');
+  });
+});
